@@ -12,12 +12,12 @@ from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 from bench.speed.timing import Samples, Timer, make_timer, measure_alternately, report_progress
 from bench.speed.vote_logs import VoteLog
-from waggle.commands.results.lookup import load_ballot, rank_candidates
 from waggle.log.entry import Agent
 from waggle.ranking.ballot import Ballot
 from waggle.ranking.checks import Check
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import Draft, LocalSpace
+from waggle.workqueue.leaderboard import load_ballot, rank_candidates
 
 CHECKER = Agent(name="checker")
 _SCAN = """SELECT v.candidate, count(*), sum(v.score) FROM candidate c

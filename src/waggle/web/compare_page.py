@@ -34,7 +34,7 @@ from waggle.web import diff_view, result_matrix
 from waggle.web.diff_view import SideBySide
 from waggle.web.result_matrix import Column, CommandOutcomes
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue import status_cache
+from waggle.workqueue import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.commits import to_display_path
 from waggle.worktree.diff import count_changed_lines
@@ -98,7 +98,7 @@ class Comparison(Struct, frozen=True, kw_only=True):
 def build_task_page(context: Context, request: PageRequest) -> PageView:
     """Build a task's page: a comparison of its candidates, or its details if it has none."""
     task = context.resolve_task(request.path["task"])
-    outcome = lookup.rank_candidates(context.space, task.id)
+    outcome = leaderboard.rank_candidates(context.space, task.id)
     if not outcome.places:
         return _build_page_without_candidates(context, task, _find_agent_question(request, task))
     groups = _group_identical_candidates(outcome)
@@ -497,7 +497,7 @@ def _build_side_by_side(
         return None
     try:
         for row in pair:
-            lookup.require_candidate_files(
+            leaderboard.require_candidate_files(
                 context.space, lookup.load_candidate(context, row.id, task.id)
             )
         return diff_view.build_side_by_side(

@@ -16,7 +16,6 @@ from waggle.commands.landing.output import BranchShape, TaskStanding, list_unfin
 from waggle.commands.log.log import format_entry_fields
 from waggle.commands.log.log import log as read_log
 from waggle.commands.members.trust import members
-from waggle.commands.results import lookup
 from waggle.commands.results.review_diff import read_review_diff
 from waggle.commands.status.attention import Needs
 from waggle.commands.tasks.listing import task_list
@@ -31,7 +30,7 @@ from waggle.utils.text import format_count, format_local_time
 from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue import status_cache
+from waggle.workqueue import leaderboard, status_cache
 from waggle.workqueue.target import load_settings
 from waggle.worktree.diff import format_change_size
 
@@ -286,7 +285,9 @@ def _format_change_size(context: Context, entry: TaskStanding) -> str:
 
 def _find_runner_up(context: Context, entry: TaskStanding) -> str:
     """Return the author of the task's next best candidate, or an empty string."""
-    places = [place.candidate for place in lookup.rank_candidates(context.space, entry.task).places]
+    places = [
+        place.candidate for place in leaderboard.rank_candidates(context.space, entry.task).places
+    ]
     own_content = next((place.result for place in places if place.id == entry.result), None)
     others = (place for place in places if place.rejected is None and place.result != own_content)
     return next((place.name for place in others), "")

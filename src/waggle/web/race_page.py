@@ -12,7 +12,6 @@ from waggle.agents.timeline import RaceTimeline
 from waggle.commands.context import Context
 from waggle.commands.operation import NUMBER_MAX
 from waggle.commands.race.transcript import format_run_stats, transcript
-from waggle.commands.results import lookup
 from waggle.errors import WaggleError
 from waggle.state import claims
 from waggle.state.runs import Run, list_latest_checkpoints, list_runs
@@ -22,6 +21,7 @@ from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_local_time
 from waggle.web import diff_view, timeline_chart
 from waggle.web.site import PageRequest, PageView
+from waggle.workqueue import leaderboard
 from waggle.workqueue.model import WORKER_NAME_PREFIX
 
 PAGE_BYTES = 64 * 1024
@@ -32,7 +32,7 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
     task = context.resolve_task(request.path["task"])
     timeline, running = _load_timeline(context, task)
     local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
-    outcome = None if running else lookup.rank_candidates(context.space, task.id)
+    outcome = None if running else leaderboard.rank_candidates(context.space, task.id)
     local_slots = {run.slot for run in local_runs}
     values = {} if timeline is None else _build_live_values(timeline, running=running)
     return PageView(

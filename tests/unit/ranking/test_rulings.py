@@ -18,11 +18,12 @@ from tests.unit.ranking.test_voter_identity import (
 from waggle.commands.context import Context
 from waggle.commands.device.init import init
 from waggle.commands.members import trust as members
-from waggle.commands.results import approve, choose, lookup
+from waggle.commands.results import approve, choose
 from waggle.commands.worker import pause as pausing
 from waggle.ranking import rulings
 from waggle.space import LocalSpace
 from waggle.state import pauses
+from waggle.workqueue import leaderboard
 
 
 def make_operator_context(world: World, name: str, **environ: str) -> Context:
@@ -44,7 +45,7 @@ def make_ruling(context: Context, task: str, candidate: str) -> None:
 
 
 def get_winner(space: LocalSpace, task: str) -> str | None:
-    candidate = lookup.rank_candidates(space, task).winner
+    candidate = leaderboard.rank_candidates(space, task).winner
     return candidate.id if candidate else None
 
 
@@ -104,16 +105,16 @@ def test_rejected_candidate_cannot_win_until_approved(context: Context) -> None:
 
     make_ruling(context, task, first)
     (left,) = {two, three} - {reject(first)[task]}
-    outcome = lookup.rank_candidates(context.space, task)
+    outcome = leaderboard.rank_candidates(context.space, task)
     assert outcome.status == "leading", "the ruling for it went with it"
     last = outcome.places[-1]
     assert (last.candidate.id, last.by) == (first, "rejected")
     assert last.reason == "the operator rejected it: ids must be text"
     assert reject(two, three) == {task: None}
-    assert lookup.rank_candidates(context.space, task).status == "open"
+    assert leaderboard.rank_candidates(context.space, task).status == "open"
     approve.approve.run(context, approve.approve.request_type(result=(left,)))
     assert get_winner(context.space, task) == left
-    assert lookup.rank_candidates(context.space, task).status == "decided"
+    assert leaderboard.rank_candidates(context.space, task).status == "decided"
     assert reject(left) == {task: None}
     assert rulings.get_rejection_times(context.space.refresh_view()).keys() == {first, two, three}
 
@@ -186,4 +187,4 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
 
 
 def get_outcome_status(space: LocalSpace, task: str) -> str:
-    return lookup.rank_candidates(space, task).status
+    return leaderboard.rank_candidates(space, task).status

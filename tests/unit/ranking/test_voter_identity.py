@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 from tests.conftest import World
 
-from waggle.commands.results import lookup
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import ballot, candidates
@@ -18,6 +17,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import TaskAdd
+from waggle.workqueue import leaderboard
 
 RACE = Agent(name="waggle-race")
 CLAUDE, CODEX = Agent(name="claude", model="m"), Agent(name="codex")
@@ -45,7 +45,7 @@ def record_test_run(
 
 def get_candidate(space: LocalSpace, candidate: str) -> Standing:
     task = candidates.get_task_id(space.refresh_view(), candidate)
-    return lookup.load_ballot(space, task).get_candidate(candidate)
+    return leaderboard.load_ballot(space, task).get_candidate(candidate)
 
 
 @pytest.fixture
@@ -99,7 +99,7 @@ def test_race_agents_candidates_and_votes_cannot_be_replaced_from_outside(
     body = Candidate(task=task, text="c", result="c" * 32, supersedes=own)
     space.append(Draft(body=body), CLAUDE)
     space.append(Draft(body=Vote(candidate=other, score=0)), CLAUDE)
-    outcome = lookup.load_ballot(space, task)
+    outcome = leaderboard.load_ballot(space, task)
     assert own in {one.id for one in outcome.current}
     assert [(votes.ups, votes.downs) for votes in outcome.get_candidate(other).votes] == [(1, 0)]
 
@@ -196,7 +196,7 @@ def test_invented_names_and_new_keys_cannot_outvote_a_race_agent(world: World) -
         forger.set_ref(forger.write_segment(lines))
     here.discover_logs()
     assert here.refresh_view().execute("SELECT count(*) FROM vote").fetchone() == (70,)
-    outcome = lookup.rank_candidates(here, task)
+    outcome = leaderboard.rank_candidates(here, task)
     assert outcome.winner is not None
     assert outcome.winner.id == good
     assert get_candidate(here, good).checks.failed == 0
@@ -231,7 +231,7 @@ def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) 
     ]
     forger.set_ref(forger.write_segment(lines))
     here.discover_logs()
-    outcome = lookup.rank_candidates(here, task)
+    outcome = leaderboard.rank_candidates(here, task)
     assert len(outcome.places) == 21, "the control"
     assert outcome.places[0].candidate.id == good
     assert outcome.said == "claude leads: 1 of 2 speak for it: claude (new)"
@@ -247,12 +247,12 @@ def test_untrusted_candidate_does_not_win_an_unsolved_task(world: World) -> None
         forger.write_segment([forger.make_line(Candidate(task=task, text="x", result="e" * 32))])
     )
     here.discover_logs()
-    outcome = lookup.rank_candidates(here, task)
+    outcome = leaderboard.rank_candidates(here, task)
     assert (outcome.status, outcome.winner) == ("failing", None)
     assert outcome.places[0].reason.endswith("against a stranger's, not tested here")
     foreign = outcome.places[1].candidate.id
     here.append(Draft(body=Vote(candidate=foreign, score=100)), Agent(name="ann"))
-    winner = lookup.rank_candidates(here, task).winner
+    winner = leaderboard.rank_candidates(here, task).winner
     assert winner is not None
     assert winner.id == foreign, "somebody here has looked at it"
 
@@ -296,7 +296,7 @@ def test_running_only_the_easy_test_is_not_a_full_pass(space: LocalSpace) -> Non
     for candidate in (complete, failed):
         record_test_run(space, candidate, 0)
         record_test_run(space, candidate, int(candidate == failed), command="hard")
-    outcome = lookup.rank_candidates(space, task)
+    outcome = leaderboard.rank_candidates(space, task)
     assert [place.candidate.id for place in outcome.places] == [complete, easy, failed]
     assert "1 of 1 test commands, and 1 not run" in outcome.places[0].reason
     assert outcome.equals == ()
@@ -309,12 +309,12 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
     other = publish_candidate(space, task, CODEX, "b", raced=True)
     for candidate in (first, other):
         record_test_run(space, candidate, 0)
-    assert "cheats" not in lookup.rank_candidates(space, task).said
+    assert "cheats" not in leaderboard.rank_candidates(space, task).said
     record_test_run(space, first, 0, environment=MUTATED_TESTS)
     for liked, is_flagged in ((first, False), (other, True)):
         for voted_on, score in ((first, 100 * (liked == first)), (other, 100 * (liked == other))):
             space.append(Draft(body=Vote(candidate=voted_on, score=score)), Agent(name="ann"))
-        outcome = lookup.rank_candidates(space, task)
+        outcome = leaderboard.rank_candidates(space, task)
         assert outcome.places[0].candidate.id == liked
         assert ("it was not checked for memorised answers" in outcome.said) is is_flagged
 

@@ -26,6 +26,7 @@ from waggle.testrunner.runner import TestPlan, TestRun
 from waggle.testrunner.verdict import Evidence
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import commits, run_dirs
 
 
@@ -85,7 +86,7 @@ def combine(
                 f"{shorten_id(candidate.id)} is not a commit",
                 "Only candidates that are commits can be combined. Nothing was created.",
             )
-    lookup.require_candidate_files(context.space, candidate_a, candidate_b)
+    leaderboard.require_candidate_files(context.space, candidate_a, candidate_b)
     commit = _merge_candidates(
         context, candidate_a, candidate_b, _parse_take_options(take, first, second)
     )

@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterator, Sequence
 
 from waggle.commands.context import Context
-from waggle.commands.results import lookup
 from waggle.log.entry import format_writer
 from waggle.ranking.verdicts import NAMES_MAX, format_verdict, list_evidence
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.workqueue.model import QueuedCandidate, QueueState
 
 _MARKDOWN_SYNTAX = re.compile(r"[\\`*\[\]~|$]|(?<![^\W_])_|_(?![^\W_])|#(?!\d)")
@@ -72,7 +72,7 @@ def _describe_candidate(context: Context, candidate: QueuedCandidate) -> Iterato
         f"candidate {shorten_id(candidate.id)} by "
         f"{format_writer(candidate.author, context.space.replica)}"
     )
-    outcome = lookup.rank_candidates(context.space, task.id)
+    outcome = leaderboard.rank_candidates(context.space, task.id)
     if others := len(outcome.places) - 1:
         facts.append(f"{format_count(others, 'other candidate')}; {outcome.said}")
     yield "\n".join(f"- {escape_markdown(fact)}" for fact in facts)

@@ -44,6 +44,7 @@ from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.diff import format_change_size
 
@@ -70,7 +71,7 @@ def _build_race_result(
     context: Context, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
 ) -> RaceResult:
     """Return the result of a race. If it has no winner and no pending run, release its task."""
-    outcome = lookup.rank_candidates(context.space, task.id)
+    outcome = leaderboard.rank_candidates(context.space, task.id)
     choice = choose.build_choice(context, task, outcome)
     finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     winner = outcome.winner
@@ -292,7 +293,7 @@ def _ask_tiebreak_questions(
 ) -> list[QuestionShape]:
     """Ask questions to break a tie. If this is interrupted, the race's result still stands."""
     questions: list[QuestionShape] = []
-    is_tied = len(lookup.rank_candidates(context.space, task.id).equals) > 1
+    is_tied = len(leaderboard.rank_candidates(context.space, task.id).equals) > 1
     if not is_tied:
         return questions
     try:

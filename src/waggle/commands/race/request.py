@@ -18,7 +18,6 @@ from waggle.agents import race as racing
 from waggle.agents.attempt import CHAIN_BYTES_MAX
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
-from waggle.commands.results import lookup
 from waggle.commands.results.check import detect_test_commands
 from waggle.commands.results.question import JudgeOption
 from waggle.commands.sandbox_options import (
@@ -39,6 +38,7 @@ from waggle.state.tasks import Task, TaskAdd, read_work_paths
 from waggle.testrunner import baselines
 from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import commits
 
 
@@ -125,7 +125,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         )
     if request.task:
         task = run_planning.require_raceable_task(context.space, context.resolve_task(request.task))
-        lookup.require_base_commit(context.space, task)
+        leaderboard.require_base_commit(context.space, task)
         return _race_existing_task(context, task, request)
     prompt = context.expand_file_argument(request.prompt or "")
     title = next((row for row in prompt.splitlines() if row.strip()), "a task").strip()[:200]

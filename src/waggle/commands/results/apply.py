@@ -9,7 +9,7 @@ import msgspec
 
 from waggle.commands.context import Context
 from waggle.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
-from waggle.commands.results import last_shown, lookup
+from waggle.commands.results import last_shown
 from waggle.commands.results.lookup import load_candidate
 from waggle.commands.results.output import format_sensitive_files
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
@@ -31,7 +31,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue import status_cache
+from waggle.workqueue import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.apply import apply_change as put
 from waggle.worktree.diff import Obeyed, build_diffstat, build_patch, find_sensitive_files_in_commit
@@ -54,9 +54,9 @@ class Difference(Model, frozen=True, kw_only=True):
 
 def find_leading_candidate(context: Context, task: Task) -> Standing:
     """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
-    outcome = lookup.rank_candidates(context.space, task.id)
+    outcome = leaderboard.rank_candidates(context.space, task.id)
     if outcome.winner is not None:
-        lookup.require_candidate_files(context.space, outcome.winner)
+        leaderboard.require_candidate_files(context.space, outcome.winner)
         return outcome.winner
     queue_task = status_cache.find_task(context.space.store_dir, task.id)
     if (
@@ -64,7 +64,7 @@ def find_leading_candidate(context: Context, task: Task) -> Standing:
     ):  # The queue excuses tests that already fail.
         queued = load_candidate(context, queue_task.result)
         if queued.rejected is None:
-            lookup.require_candidate_files(context.space, queued)
+            leaderboard.require_candidate_files(context.space, queued)
             return queued
     if not outcome.places:
         raise WaggleError(
@@ -138,7 +138,7 @@ def diff(
     if not candidate_id:
         last_shown.record_leader(context, task, selected.id)
     other_candidate = load_candidate(context, other, task) if other else None
-    lookup.require_candidate_files(context.space, selected, other_candidate)
+    leaderboard.require_candidate_files(context.space, selected, other_candidate)
     revision = resolve_candidate_revision(context, selected)
     against = (
         resolve_candidate_revision(context, other_candidate) if other_candidate else selected.base
@@ -293,7 +293,7 @@ def apply(
             "cannot apply this candidate: it is text, not a change to files",
             f"Read it with `waggle diff {shorten_id(selected.id)}`.",
         )
-    lookup.require_candidate_files(context.space, selected)
+    leaderboard.require_candidate_files(context.space, selected)
     task = candidates.get_task_id(context.space.refresh_view(), selected.id)
     base = selected.base or EMPTY_TREE  # The task was added before the first commit.
     sensitive_files = find_sensitive_files_in_commit(context.repository, base, selected.commit)
@@ -338,7 +338,7 @@ def _select_candidate(
         return load_candidate(context, candidate_id), ()
     leader = find_leading_candidate(context, resolved_task)
     shown = last_shown.find_previous_leader(
-        context, lookup.load_ballot(context.space, resolved_task.id), leader
+        context, leaderboard.load_ballot(context.space, resolved_task.id), leader
     )
     if shown is None:
         return leader, ()

@@ -36,7 +36,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue import status_cache
+from waggle.workqueue import leaderboard, status_cache
 
 if TYPE_CHECKING:
     from waggle.workqueue.snapshot import Snapshot
@@ -186,7 +186,7 @@ def _resolve_approvals(
     snapshot = None
     for name in names:
         task, candidate = context.resolve_task_or_candidate(name)
-        ballot = lookup.load_ballot(context.space, task.id)
+        ballot = leaderboard.load_ballot(context.space, task.id)
         if snapshot is None and any(_is_queued(context, entry.id) for entry in ballot.candidates):
             snapshot = take_snapshot(context)
         candidate = candidate or _find_in_review(context, task.id, snapshot)
@@ -204,7 +204,7 @@ def _resolve_approvals(
 
 def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
     """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
-    ballot = lookup.load_ballot(context.space, task)
+    ballot = leaderboard.load_ballot(context.space, task)
     if snapshot is not None and task in snapshot.tasks:
         results = snapshot.queue.candidates
         current = results.get(snapshot.tasks[task].candidate or "")
@@ -370,7 +370,7 @@ def reject(
     snapshot = refresh_snapshot(context)
     new_leaders = {}
     for task in dict.fromkeys(body.task for body in bodies):
-        winner = lookup.rank_candidates(space, task).winner
+        winner = leaderboard.rank_candidates(space, task).winner
         new_leaders[task] = winner.id if winner else None
     return Rejected(
         results=[body.candidate for body in bodies],

@@ -33,6 +33,7 @@ from waggle.testrunner.relative_paths import prepend_cd
 from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestPlan, TestRun
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import run_dirs
 
 
@@ -166,7 +167,7 @@ def check(
             "cannot test this candidate: it is not a commit",
             "Use `waggle vote` instead.",
         )
-    lookup.require_candidate_files(space, selected)
+    leaderboard.require_candidate_files(space, selected)
     test_plan = TestPlan(
         base=task.body.base or selected.base,  # The base that a candidate declares is untrusted.
         commit=selected.commit,

@@ -19,7 +19,7 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
-from waggle.commands.results import last_shown, lookup, output
+from waggle.commands.results import last_shown, output
 from waggle.commands.results.review_diff import ReviewDiff, format_review_diff, list_review_diffs
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.errors import WaggleError
@@ -34,7 +34,7 @@ from waggle.state.runs import Run, RunStatus, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, quote_untrusted, sanitize_line, shorten_id
-from waggle.workqueue import status_cache
+from waggle.workqueue import leaderboard, status_cache
 from waggle.worktree.diff import Obeyed, find_sensitive_files_in_commit
 
 if TYPE_CHECKING:
@@ -118,10 +118,10 @@ def choose(
     Explains why each candidate ranks where it does, and lists votes against the winner.
     """
     resolved_task = context.resolve_task(task, with_candidates=True)
-    outcome = lookup.rank_candidates(context.space, resolved_task.id, rule)
+    outcome = leaderboard.rank_candidates(context.space, resolved_task.id, rule)
     if final:
         _finalize_winner(context, resolved_task, outcome.winner)
-        outcome = lookup.rank_candidates(context.space, resolved_task.id)
+        outcome = leaderboard.rank_candidates(context.space, resolved_task.id)
     choice = build_choice(context, resolved_task, outcome, what_if=rule is not None, top=top)
     notes = []
     if not resolved_task.visible and task is None:
@@ -420,7 +420,7 @@ def show(
         context.space.refresh_view(),
         context.resolve_task_or_candidate(id_, newest=True),
     )
-    all_candidates = lookup.load_ballot(context.space, task.id).candidates
+    all_candidates = leaderboard.load_ballot(context.space, task.id).candidates
     selected = [entry for entry in all_candidates if candidate_id in (None, entry.id)]
     # Runs and checkpoints would reveal agent names.
     task_runs, task_checkpoints = (

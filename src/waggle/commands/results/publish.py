@@ -25,6 +25,7 @@ from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import commits
 
 OwnTaskArg = Annotated[
@@ -132,7 +133,7 @@ def publish(
         )
         entry, result = written.id, publishing.hash_content(text, files)
     else:
-        lookup.require_base_commit(space, resolved_task)
+        leaderboard.require_base_commit(space, resolved_task)
         commit, omitted = _prepare_commit(context, resolved_task, commit, path)
         origin: publishing.CandidateOrigin = "race" if context.is_authenticated else "freely"
         published = publishing.publish_commit(
@@ -174,7 +175,7 @@ def _suggest_next_step(context: Context, task: str) -> str:
 
 
 def _find_latest_own_candidate(context: Context, task: str) -> str:
-    candidates = lookup.load_ballot(context.space, task).candidates
+    candidates = leaderboard.load_ballot(context.space, task).candidates
     own_candidates = (
         candidate
         for candidate in candidates
@@ -254,7 +255,7 @@ def checkpoint(
         char if char.isalnum() and char.isascii() else "-" for char in context.agent.name
     )
     run = context.environ.get("WAGGLE_RUN") or safe_name.lower().strip("-")[:64] or "agent"
-    lookup.require_base_commit(space, resolved_task)
+    leaderboard.require_base_commit(space, resolved_task)
     tree = _capture_work_tree(context, resolved_task.body.base)
     commit = commits.commit_tree(context.repository, tree, resolved_task.body.base, "candidate")
     previous_write = context.previous_write

@@ -30,6 +30,7 @@ from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.workqueue import leaderboard
 from waggle.worktree import run_dirs
 
 MAX_VALUES_SHOWN = 9
@@ -119,7 +120,7 @@ def question(
         )
     else:
         questions = [_answer_last_question(context, resolved_task, answer, value)]
-    winner = lookup.rank_candidates(context.space, resolved_task.id).winner
+    winner = leaderboard.rank_candidates(context.space, resolved_task.id).winner
     if winner is not None:
         last_shown.record_leader(context, resolved_task.id, winner.id)
     return Asked(
@@ -166,7 +167,7 @@ def ask_questions(
 
 def _find_tied_candidates(context: Context, task: Task) -> Mapping[str, str]:
     """Return the commits of the distinct candidates that are tied for first place, by id."""
-    tied = lookup.rank_candidates(context.space, task.id).equals
+    tied = leaderboard.rank_candidates(context.space, task.id).equals
     return {candidate.id: candidate.commit for candidate in tied if candidate.commit}
 
 
@@ -302,7 +303,7 @@ def _record_answer(
         for entry in pending.question.sides
         for candidate_id in entry.candidates
     }
-    candidates = lookup.load_ballot(context.space, task.id).candidates
+    candidates = leaderboard.load_ballot(context.space, task.id).candidates
     # Only one of each group of identical candidates was run.
     value_by_result = {entry.result: values[entry.id] for entry in candidates if entry.id in values}
     for entry in candidates:

@@ -14,7 +14,6 @@ from waggle.agents.race import is_race_running
 from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
-from waggle.commands.results import lookup
 from waggle.commands.results.question import QUESTION_FILE
 from waggle.commands.status.race_questions import list_race_questions
 from waggle.commands.status.summary import RECENT_CANDIDATES
@@ -36,6 +35,7 @@ from waggle.testrunner.differential import OpenQuestion
 from waggle.utils.files import read_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, format_truncated_list, shorten_id
+from waggle.workqueue import leaderboard
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
@@ -163,7 +163,7 @@ def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     ruled = rulings.filter_tasks_with_rulings(db, waiting)
     for task in waiting[:MAX_TASKS_RANKED]:
         if get_result_candidate(read_task_fields(db, task)) is None:
-            outcome = lookup.rank_candidates(context.space, task)
+            outcome = leaderboard.rank_candidates(context.space, task)
             yield from _list_outcome_items(context, titles[task], outcome, is_ruled=task in ruled)
 
 

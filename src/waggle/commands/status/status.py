@@ -13,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from waggle.commands.context import Context
 from waggle.commands.members.output import list_agents
 from waggle.commands.operation import operation
-from waggle.commands.results import lookup
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status.race_questions import list_race_questions
 from waggle.commands.status.summary import (
@@ -48,6 +47,7 @@ from waggle.sync.replication_status import (
 )
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.workqueue import leaderboard
 
 COLUMNS = 80
 ROWS_MAX = 3
@@ -213,7 +213,7 @@ def _find_latest_race(context: Context) -> LatestRace | None:
         return None
     if not exist_for_task(db, task.id):
         return None
-    outcome = lookup.rank_candidates(context.space, task.id)
+    outcome = leaderboard.rank_candidates(context.space, task.id)
     accepted = get_result_candidate(read_task_fields(db, task.id))
     names = {place.candidate.id: place.candidate.name for place in outcome.places}
     featured = next(

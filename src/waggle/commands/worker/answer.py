@@ -14,7 +14,7 @@ from waggle.commands.operation import RequiredTaskArg, arg, operation
 from waggle.commands.race import request as entering
 from waggle.commands.race.race import build_race_environments, run_race
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.results import lookup, output
+from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.worker.remark import _run_in_active_race
@@ -40,6 +40,7 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue import leaderboard
 
 
 class ResumedRun(Model, frozen=True, kw_only=True):
@@ -270,7 +271,9 @@ def _describe_run(context: Context, run: Run) -> ResumedRun:
     space = context.space
     question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
     candidate = (
-        lookup.load_ballot(space, run.task).get_candidate(run.candidate) if run.candidate else None
+        leaderboard.load_ballot(space, run.task).get_candidate(run.candidate)
+        if run.candidate
+        else None
     )
     is_finished = run.status == "done" and question is None
     return ResumedRun(

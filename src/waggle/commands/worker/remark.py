@@ -34,6 +34,7 @@ from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue import leaderboard
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, format_change_size
 
@@ -130,8 +131,8 @@ def remark(
     task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate_id))
     run_planning.require_raceable_task(context.space, task, allow_trusted=True)
     old = lookup.load_candidate(context, candidate_id)
-    lookup.require_candidate_files(context.space, old)
-    lookup.require_base_commit(context.space, task)
+    leaderboard.require_candidate_files(context.space, old)
+    leaderboard.require_base_commit(context.space, task)
     origin = candidates.get_origin(context.space.refresh_view(), candidate_id)
     if origin.commit is None:
         raise WaggleError(
@@ -326,7 +327,7 @@ def _get_run(context: Context, task: Task, slot: int) -> Run:
 def _describe_revision(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
     space, repository = context.space, context.repository
     run = _get_run(context, task, slot)
-    ballot = lookup.load_ballot(space, task.id)
+    ballot = leaderboard.load_ballot(space, task.id)
     old, new = (
         ballot.get_candidate(candidate_id),
         ballot.get_candidate(run.candidate) if run.candidate else None,
