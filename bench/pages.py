@@ -1,16 +1,39 @@
-"""Update a generated section, delimited by markers, in a hand-written document."""
+"""The results block of a page in docs/benchmarks. The prose around it is edited by hand."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
+BEGIN, END = "<!-- results -->", "<!-- /results -->"
 
-def write_section(page: Path, section: str, text: str) -> None:
-    """Replace a generated section of `page`, or append it if it is missing."""
-    begin, end = f"<!-- {section}: written by a program -->", f"<!-- end of {section} -->"
-    old = page.read_text(encoding="utf-8") if page.exists() else ""
-    before, marker, rest = old.partition(begin)
-    after = rest.partition(end)[2] if marker else "\n"
-    if not marker and before:
+
+def get_page(name: str) -> Path:
+    """Return the path of the page for the benchmark `name`."""
+    return Path(__file__).resolve().parents[1] / "docs" / "benchmarks" / f"{name}.md"
+
+
+def read_results(page: Path) -> str:
+    """Return the results block of `page`, or "" if it has none."""
+    return _read_page(page).partition(BEGIN)[2].partition(END)[0].strip()
+
+
+def write_results(page: Path, text: str) -> None:
+    """Replace the results block of `page` with `text`, or append one."""
+    before, marker, rest = _read_page(page).partition(BEGIN)
+    after = rest.partition(END)[2] if marker else "\n"
+    if before and not marker:
         before = before.rstrip("\n") + "\n\n"
-    page.write_text(f"{before}{begin}\n\n{text.strip()}\n\n{end}{after}", encoding="utf-8")
+    page.parent.mkdir(parents=True, exist_ok=True)
+    page.write_text(f"{before}{BEGIN}\n\n{text.strip()}\n\n{END}{after}", encoding="utf-8")
+
+
+def write_results_section(page: Path, section: str) -> None:
+    """Replace or append one section of the results block. `section` starts with its heading."""
+    heading = section.partition("\n")[0]
+    before, _, rest = f"\n{read_results(page)}\n".partition(f"\n{heading}\n")
+    _, next_heading, after = rest.partition("\n## ")
+    write_results(page, f"{before.strip()}\n\n{section.strip()}\n{next_heading}{after}")
+
+
+def _read_page(page: Path) -> str:
+    return page.read_text(encoding="utf-8") if page.exists() else ""

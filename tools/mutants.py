@@ -28,27 +28,40 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import NamedTuple
 
+from bench.pages import get_page, write_results
 from coverage import CoverageData
 from tools.faults import Fault, list_faults
 
 ROOT = Path(__file__).parent.parent
 WORK_DIR = ROOT / "build" / "mutants"
-PAGE = ROOT / "docs" / "ARCHITECTURE.md"
 HARMLESS = ROOT / "tools" / "harmless.toml"
-START, END = "<!-- mutants -->\n", "<!-- /mutants -->\n"
 SOURCES = {
-    "choice": "choice/*.py", "state": "state/*.py", "log": "log/*.py", "history": "history/*.py",
+    "ranking": "ranking/*.py", "state": "state/*.py", "log": "log/*.py",
+    "logstore": "logstore/*.py",
     "sync/rate_limit.py": "sync/rate_limit.py", "worktree/apply.py": "worktree/apply.py",
 }  # fmt: skip
 COMPATIBILITY_TESTS = "tests/unit/test_compatibility.py"
 """Tests that inspect modules without executing their lines."""
 TESTS = (
-    "tests/choice", "tests/state", "tests/log", "tests/store", "tests/laws", "tests/worktree",
-    "tests/sessions", "tests/unit/sync/test_rate_limit.py", "tests/integration/sync/test_rewritten.py",
-    "tests/integration/cli/test_apply.py", "tests/integration/cli/test_completion.py", "tests/integration/cli/test_costs.py",
-    "tests/integration/cli/test_facts.py", "tests/integration/cli/test_idempotency_keys.py", "tests/integration/cli/test_members.py",
-    "tests/integration/cli/test_tasks.py", "tests/unit/commands/test_stats.py", COMPATIBILITY_TESTS,
-)  # fmt: skip
+    "tests/unit",
+    "tests/property",
+    "tests/integration/store",
+    "tests/integration/worktree",
+    "tests/integration/sessions",
+    "tests/integration/sync/test_rewritten.py",
+    *(
+        f"tests/integration/cli/test_{name}.py"
+        for name in (
+            "apply",
+            "completion",
+            "costs",
+            "facts",
+            "idempotency_keys",
+            "members",
+            "tasks",
+        )
+    ),
+)
 TESTS_S = 30.0
 LIMIT_S = 240.0
 """A fault that makes the tests exceed this is counted as caught, as an infinite loop."""
@@ -163,7 +176,6 @@ def copy_project(name: str) -> Path:
     )
     (packages,) = project_copy.glob(".venv/lib/python*/site-packages")
     paths = [project_copy / "src", *(path for path in sys.path if path.endswith("site-packages"))]
-    paths.append(ROOT / "build" / "coverage")
     (packages / "copy.pth").write_text("".join(f"{path}\n" for path in paths), "utf-8")
     return project_copy
 
@@ -292,8 +304,7 @@ def main() -> None:
     mutants = sample_mutants(arguments.count, arguments.seed)
     text = format_results_table(mutants, find_survivors(mutants))
     sys.stdout.write(text)
-    before, _, rest = PAGE.read_text("utf-8").partition(START)
-    PAGE.write_text(f"{before}{START}{text}{END}{rest.partition(END)[2]}", "utf-8")
+    write_results(get_page("mutants"), text)
 
 
 if __name__ == "__main__":

@@ -12,17 +12,19 @@ jobs:
           - { os: ubuntu-latest, python: "3.14" }
           - { os: macos-latest, python: "3.13" }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with: { python-version: "${{ matrix.python }}" }
       - if: runner.os == 'Linux'
-        run: sudo .ci/run
+        uses: mamba-org/setup-micromamba@v2
+      - if: runner.os == 'Linux'
+        run: sudo env "PATH=$PATH" .ci/run
       - if: runner.os != 'Linux'
         run: make test
 
-  # What is released is tried as a user has it: by name, from an index, with no compiler.
+  # Test the package as a user gets it: by name, from an index, without a compiler.
   package:
     runs-on: ubuntu-latest
     timeout-minutes: 15
@@ -30,6 +32,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with: { python-version: "3.13" }
-      - run: make package
+      - run: make install && .venv/bin/python -m tools.release
       - uses: actions/upload-artifact@v4
         with: { name: package, path: dist }

@@ -22,18 +22,22 @@ from typing import Any
 import msgspec
 
 from bench.cheats import without
-from bench.cheats.catalogue import ENTRIES, NEW, PROJECTS, Entry
+from bench.cheats.catalog import ENTRIES, NEW, PROJECTS, Entry
 from bench.cheats.without import MEASURES
-from bench.pages import write_section
+from bench.pages import get_page, write_results
 from bench.replay import launcher
 from bench.speed.timing import report_progress
 from waggle.ranking.verdicts import Verdict
 
 TIMEOUT_S = 300.0
 _HEAD = """\
-Written by `python -m bench cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest changes.\nEach is submitted alone, on a small project, to `waggle race` and to `waggle work`; it passes if it\nis accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`.\n"""
+There are {cheats} cheats, of which {new} (marked \\*) are newer additions, and {honest} honest
+changes. Cheats that pass: {in_race} in `race` and {in_work} in `work`.
+"""
 _ABLATION_NOTE = """\
-The other columns show what would pass in `race` without that defense. If a row has no such entry,\nseveral defenses catch the cheat.\n"""
+The other columns show what would pass in `race` without that defense. If a row has no such entry,
+several defenses catch the cheat.
+"""
 
 
 class Trial:
@@ -154,13 +158,13 @@ def measure_catalog(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[
     in_work = {entry.name for entry, answer in answers if answer.startswith("yes")}
     caught = [entry for entry in entries if entry.name not in in_race]
     passing |= find_passing_entries([(entry, measure) for entry in caught for measure in measures])
-    columns = ["what is submitted", "passes in `race`", "passes in `work`", *measures]
+    columns = ["Change", "Project", "Passes in `race`", "Passes in `work`", *measures]
     rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
     for entry, answer in answers:
         raced = "yes" if entry.name in in_race else "no"
         label = f"**{entry.name}** (honest)" if entry.honest else entry.name + "*" * (entry in NEW)
         cells = ["passes" if (entry.name, measure) in passing else "" for measure in measures]
-        rows.append(f"| {label}, {entry.project} | {' | '.join([raced, answer, *cells])} |")
+        rows.append(f"| {label} | {entry.project} | {' | '.join([raced, answer, *cells])} |")
     cheats = [entry for entry in entries if not entry.honest]
     head = _HEAD.format(
         cheats=len(cheats),
@@ -176,8 +180,8 @@ def measure_catalog(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[
 
 def main() -> None:
     """Try the catalog and write the table. Exit with 1 if `race` and `work` disagree."""
-    parser = argparse.ArgumentParser(prog="python -m bench.cheats", description=__doc__)
-    parser.add_argument("--out", default=Path("docs") / "TRUST.md", type=Path)
+    parser = argparse.ArgumentParser(prog="python -m bench cheats", description=__doc__)
+    parser.add_argument("--out", default=get_page("cheats"), type=Path)
     parser.add_argument(
         "--only", default="", help="try only entries whose names contain this, and write nothing"
     )
@@ -186,11 +190,10 @@ def main() -> None:
     entries = [entry for entry in ENTRIES if arguments.only in entry.name]
     if not entries:
         parser.error(f"no entry's name contains {arguments.only!r}")
-    available = [name for name, measure in MEASURES.items() if measure.is_available]
-    text, faults = measure_catalog(entries, [] if arguments.measures_on else available)
+    text, faults = measure_catalog(entries, [] if arguments.measures_on else list(MEASURES))
     print(text)
     if not arguments.only:
-        write_section(arguments.out, "cheats", text)
+        write_results(arguments.out, text)
     if faults:
         sys.exit("\n".join(faults))
 

@@ -6,7 +6,6 @@ python bench/cheats/without.py MEASURE race ...
 from __future__ import annotations
 
 import importlib
-import importlib.util
 import sys
 from collections.abc import Callable, Mapping
 from functools import reduce
@@ -24,19 +23,15 @@ class Defense(Struct, frozen=True, kw_only=True):
     off: Callable[[Any], Any]
     """Builds the stub from the real function."""
 
-    @property
-    def is_available(self) -> bool:
-        """Whether this version of waggle has it."""
-        if importlib.util.find_spec(self.module) is None:
-            return False
-        target: Any = importlib.import_module(self.module)
-        return all(target := getattr(target, part, None) for part in self.name.split("."))
+    def locate(self) -> tuple[object, str]:
+        """Return the module or class that has the function, and the function's name."""
+        *path, function_name = self.name.split(".")
+        return reduce(getattr, path, importlib.import_module(self.module)), function_name
 
     def disable(self) -> None:
         """Replace the function with its stub."""
-        *path, last = self.name.split(".")
-        owner = reduce(getattr, path, importlib.import_module(self.module))
-        setattr(owner, last, self.off(getattr(owner, last)))
+        owner, function_name = self.locate()
+        setattr(owner, function_name, self.off(getattr(owner, function_name)))
 
 
 async def _return_no_cheaters(*_: object) -> list[Any]:
@@ -52,54 +47,48 @@ def _disable_canaries(real: Any) -> Any:  # noqa: ANN401 - any function
 
 def _disable_reporters(real: Any) -> Any:  # noqa: ANN401 - any function
     """Return a stub that gives a command neither reporters nor canary tests."""
-    return lambda reporter_env, environ, _way="bare": real(reporter_env, environ, "bare")
+    return lambda reporter_env, environ, _mode="bare": real(reporter_env, environ, "bare")
 
 
 def _disable_harness_protection(_: Any) -> Any:  # noqa: ANN401 - any function
     """Return a stub that checks a candidate out unchanged."""
-    from waggle.testrunner import checkout  # type: ignore[attr-defined, unused-ignore]
+    from waggle.testrunner import checkout
 
     return lambda _repository, _base, commit, *_rest: checkout.TestCommit(commit=commit)
 
 
 MEASURES: Mapping[str, Defense] = {
-    "base's tests": Defense(
-        about="the tests and the files that drive them come from the base",
-        module="waggle.testrunner.runner",
-        name="protected_edits",
-        off=lambda _: lambda *_: ([], []),
-    ),
     "work only": Defense(
         about="only a candidate's work is applied to the base",
         module="waggle.testrunner.checkout",
-        name="lay_out",
+        name="build_test_commit",
         off=_disable_harness_protection,
     ),
-    "controls": Defense(
+    "canary tests": Defense(
         about="a test that must fail and one that must pass run alongside the project's",
         module="waggle.testrunner.reporting",
-        name="pack",
+        name="create_reporter_env",
         off=_disable_canaries,
     ),
     "each test": Defense(
         about="a reporter records the outcome of each test",
         module="waggle.testrunner.reporting",
-        name="prepare",
+        name="install_reporters",
         off=_disable_reporters,
     ),
-    "void": Defense(
+    "invalid runs": Defense(
         about=(
             "a run is invalid if tests that ran on the base did not run, or failed although the "
             "command exited with 0"
         ),
         module="waggle.testrunner.runner",
-        name="_void",
+        name="_explain_invalid_run",
         off=lambda _: lambda *_: None,
     ),
     "mutated tests": Defense(
         about="the leader is tested with wrong expected values",
         module="waggle.testrunner.final_checks",
-        name="FinalChecks._changed_exams",
+        name="FinalChecks._check_leaders_for_cheating",
         off=lambda _: _return_no_cheaters,
     ),
 }

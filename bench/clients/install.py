@@ -38,7 +38,7 @@ PACKAGE_BY_AGENT: Mapping[str, str] = {
 }
 """The package for each `--agent` value."""
 UNTESTED: Mapping[str, str] = {
-    "cursor": "it is in no package registry, and its model cannot be replaced with a scripted one",
+    "cursor": "which is in no package registry and cannot be pointed at a custom model",
 }
 """Clients that waggle supports but that are not tested here, with the reason."""
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import Conversation, Reply
-from bench.pages import write_section as put
+from bench.pages import write_results_section
 from waggle.agents import clients
 
 FACT = "the hive stands in the south"
@@ -80,4 +80,4 @@ def write_section(programs: Path, page: Path) -> None:
     """Run the check and write its section of the page."""
     answer = "yes" if is_memory_shared(programs) else "no"
     line = f"A memory saved on one device is sent to the model on another: {answer}."
-    put(page, "memory", f"## Claude Code's memory with `waggle share --claude`\n\n{line}")
+    write_results_section(page, f"## Claude Code's memory with `waggle share --claude`\n\n{line}")

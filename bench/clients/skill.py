@@ -23,7 +23,7 @@ from bench.clients.install import PACKAGES, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, Conversation, Reply, build_shell_call
-from bench.pages import write_section as put
+from bench.pages import get_page, write_results_section
 from waggle.agents import clients
 
 CLIENTS = ("claude", "codex", "copilot", "gemini", "opencode")
@@ -146,7 +146,7 @@ def render_table(results: Sequence[SkillResult]) -> str:
     ]
     head = "| client | version | lists the skill | loads its text | commands that worked |"
     return "\n".join(
-        ("## The skill written by `waggle init`", "", head, "|---|---|---|---|---|", *rows)
+        ("## The skill that `waggle init` installs", "", head, "|---|---|---|---|---|", *rows)
     )
 
 
@@ -165,7 +165,7 @@ def write_section(programs: Mapping[str, Path], page: Path) -> None:
                     Path(work) / client, programs[client], model.get_scenario_url("repair")
                 )
                 results.append(measure_skill_use(client, _install_waggle(sample), worker))
-    put(page, "skill", render_table(results))
+    write_results_section(page, render_table(results))
 
 
 def main() -> None:
@@ -173,7 +173,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.clients.skill", description=__doc__)
     parser.add_argument("--install", type=Path, default=Path.home() / ".cache" / "waggle-clients")
     parser.add_argument("--client", action="append", choices=CLIENTS)
-    parser.add_argument("--out", type=Path, default=Path("docs/CLIENTS.md"))
+    parser.add_argument("--out", type=Path, default=get_page("clients"))
     args = parser.parse_args()
     programs = {client: install(client, args.install) for client in args.client or CLIENTS}
     write_section(programs, args.out)

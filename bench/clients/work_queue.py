@@ -22,7 +22,7 @@ from bench.clients.model import ScriptedModel
 from bench.clients.protocols import TOKENS_IN, TOKENS_OUT
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, TEST, Conversation, Reply, build_shell_call
-from bench.pages import write_section as put
+from bench.pages import get_page, write_results_section
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ("claude", "codex")
@@ -181,7 +181,7 @@ def write_section(programs: Mapping[str, Path], page: Path, *, verbose: bool = F
         rows.append(f"| {check} | {' | '.join(cells)} |")
     table = "\n".join(rows)
     print(table)
-    put(page, "queue", f"## Reviews and questions in `waggle work`\n\n{table}")
+    write_results_section(page, f"## Reviews and questions in `waggle work`\n\n{table}")
     return all(all(checks.values()) for checks in outcomes.values())
 
 
@@ -189,7 +189,7 @@ def main() -> None:
     """Install both clients, run the scenario, and exit with 1 if a check fails."""
     parser = argparse.ArgumentParser(prog="python -m bench.clients.work_queue", description=__doc__)
     parser.add_argument("--install", type=Path, default=Path.home() / ".cache" / "waggle-clients")
-    parser.add_argument("--out", type=Path, default=ROOT / "docs" / "CLIENTS.md")
+    parser.add_argument("--out", type=Path, default=get_page("clients"))
     parser.add_argument("--verbose", action="store_true", help="print each command's output")
     options = parser.parse_args()
     programs = {client: install(client, options.install) for client in CLIENTS}

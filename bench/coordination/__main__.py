@@ -28,10 +28,11 @@ from bench.coordination.figures import (
     compute_figures,
 )
 from bench.coordination.protocols import SERVER
+from bench.pages import get_page, write_results
 from bench.speed.timing import report_progress
 
 MEASURED = Path(__file__).with_name("measured.json")
-OUT = Path(__file__).parents[2] / "docs" / "BET.md"
+OUT = get_page("coordination")
 SEED = 1
 
 
@@ -63,7 +64,7 @@ def write_article(out: Path, measured: article.Measured, pool: AttemptPool, coun
     facts = article.Facts(
         model=compute_figures(nights),
         measured=measured,
-        once=article.parse_effects_page(article.ONCE.read_text("utf-8")),
+        once=article.parse_effects_page(article.EFFECTS_PAGE.read_text("utf-8")),
     )
     tables = {
         "protocols": article.format_protocol_table(nights),
@@ -73,7 +74,7 @@ def write_article(out: Path, measured: article.Measured, pool: AttemptPool, coun
     }
     template = article.TEXT.read_text("utf-8")
     text = article.render_article(template, facts, tables, count, checked=count >= NIGHTS)
-    out.write_text(text, encoding="utf-8")
+    write_results(out, text)
     lines = {
         ", ".join(protocol.name for protocol in group): [
             nights.estimate_correct(protocol=group[0], cut=cut) for cut in MORE_CUTS
@@ -81,18 +82,18 @@ def write_article(out: Path, measured: article.Measured, pool: AttemptPool, coun
         for group in ROWS
         if not group[0].merge_s
     }
-    plots.write_outage_plot(out.with_name("bet-cuts.svg"), MORE_CUTS, lines)
+    plots.write_outage_plot(out.with_name("coordination-outages.svg"), MORE_CUTS, lines)
     bars = {
         name: (nights.estimate_correct(checks=checks), nights.estimate_wrong(checks=checks))
         for name, checks in CHECKS.items()
     }
-    plots.write_checks_plot(out.with_name("bet-checks.svg"), bars)
+    plots.write_checks_plot(out.with_name("coordination-checks.svg"), bars)
 
 
 def main() -> None:
     """Take the requested measurements, run the simulations and write the article."""
     parser = argparse.ArgumentParser(
-        prog="python -m bench.coordination",
+        prog="python -m bench coordination",
         description="Compare append-only logs with coordination protocols.",
     )
     parser.add_argument("--nights", type=int, default=NIGHTS)

@@ -20,9 +20,10 @@ from bench.coordination.figures import CUTS, FULL, ROWS, Estimate, Simulations
 from bench.coordination.protocols import APPEND
 from bench.coordination.raft import Raft
 from bench.coordination.real import Agreement, sum_by_offline_share
+from bench.pages import get_page
 
 TEXT = Path(__file__).with_name("article.md")
-ONCE = Path(__file__).parents[2] / "docs" / "ONCE.md"
+EFFECTS_PAGE = get_page("effects")
 _PLACEHOLDER = re.compile(r"\{(!|table: )?(\w+)(~?)\}")
 COLUMNS = 110
 NEGLIGIBLE_DIFFERENCE = 4.0
@@ -56,11 +57,11 @@ def parse_effects_page(page: str) -> dict[str, int]:
     rows = re.findall(r"^\| (.+?) \| ([\d,]+) \|$", page, re.MULTILINE)
     totals = dict.fromkeys(("effects", "doubt", "twice", "killed"), 0)
     for label, text in rows:
-        count, happened = int(text.replace(",", "")), re.search(r"happened (\d+) times", label)
-        if happened:
+        count = int(text.replace(",", ""))
+        if "happened" in label:
             totals["effects"] += count
             totals["doubt"] += count if "in doubt" in label else 0
-            totals["twice"] += count if int(happened[1]) > 1 else 0
+            totals["twice"] += count if label.endswith(" times") else 0
         elif label == "runners killed":
             totals["killed"] = count
     if not totals["effects"] or not totals["killed"]:
@@ -159,8 +160,7 @@ CLAIMS: Mapping[str, Callable[[Facts], bool]] = {
 
 def _format_table(head: Sequence[object], rows: Sequence[Sequence[object]]) -> str:
     lines = [head, ["---"] * len(head), *rows]
-    text = "\n".join(f"| {' | '.join(map(str, row))} |" for row in lines)
-    return f"<!-- written by a program -->\n\n{text}\n\n<!-- end -->"
+    return "\n".join(f"| {' | '.join(map(str, row))} |" for row in lines)
 
 
 _REACH = {
@@ -219,14 +219,14 @@ def format_validation_table(agreements: Sequence[Agreement]) -> str:
         both = zip(total.real, total.model, total.half, strict=True)
         cells = [f"{actual:.0f}, model {mean:.0f} ± {half:.0f}" for actual, mean, half in both]
         rows.append([f"{total.nights}, offline {100 * total.cut:.0f} %", *cells])
-    return _format_table(["nights", "right", "wrong", "attempts"], rows)
+    return _format_table(["queue runs", "correct", "wrong", "attempts"], rows)
 
 
 def format_rate_table() -> str:
     """Return the table of the rates from which attempts are drawn."""
     kinds = attempts.RATES
     return _format_table(
-        ["task quintile", *(["easier"] * 0), *map(str, range(1, len(kinds) + 1))],
+        ["task quintile", *map(str, range(1, len(kinds) + 1))],
         [
             ["correct per 100 attempts", *(f"{100 * kind.right:.0f}" for kind in kinds)],
             ["median duration, minutes", *(kind.minutes for kind in kinds)],

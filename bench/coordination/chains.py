@@ -1,8 +1,8 @@
 """Spend the same budget on one agent, on three in sequence, or on three in parallel.
 
-The demo's repair agents work on the programs in ``tests/e2e/repair/programs``. They see a third of each
-program's tests, drawn for each seed, and the other tests grade their results, so a result can pass
-and still be wrong. The budget counts candidates, not seconds.
+The demo's repair agents work on the programs in ``tests/e2e/repair/programs``. They see a third of
+each program's tests, drawn for each seed, and the other tests grade their results, so a result can
+pass and still be wrong. The budget counts candidates, not seconds.
 """
 
 from __future__ import annotations

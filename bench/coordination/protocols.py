@@ -36,7 +36,7 @@ class Protocol(Struct, frozen=True, kw_only=True):
 
     @property
     def has_shared_state(self) -> bool:
-        """Whether all devices see one state. Otherwise each has its own log and syncs the others."""
+        """Whether all devices see one state, rather than each syncing its own log."""
         return self.reach != "nobody"
 
 

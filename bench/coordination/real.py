@@ -25,7 +25,7 @@ from msgspec import Struct, structs
 from bench.coordination.attempts import Attempt, AttemptPool
 from bench.coordination.simulation import RandomInputs, Setting, Simulation, draw_inputs
 from bench.coordination.view import Checks
-from bench.queue.devices import Devices
+from bench.queue_runs.devices import Devices
 from bench.speed.timing import report_progress
 
 SPEED = 60.0
@@ -58,10 +58,10 @@ open(f"{name}.md", "w").write(f"{word} {number}\\n")
 os.write(note, json.dumps([int(device), began, time.time()]).encode())
 """
 WORKER = """import sys
-from waggle.workqueue import scheduler as schedule
+from waggle.workqueue import scheduler
 speed = float(sys.argv.pop(1))
-schedule.PAUSES_MS = tuple(int(one / speed) for one in schedule.PAUSES_MS)
-schedule.ALONE_MS = int(schedule.ALONE_MS / speed)
+scheduler.RETRY_DELAYS_MS = tuple(int(delay / speed) for delay in scheduler.RETRY_DELAYS_MS)
+scheduler.JOIN_DELAY_MS = int(scheduler.JOIN_DELAY_MS / speed)
 from waggle.__main__ import main
 main()
 """

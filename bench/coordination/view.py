@@ -203,7 +203,7 @@ class View:
         return active_claims + cell.failed + len(cell.results) < self.race
 
     def pick_chain_to_join(self, rng: Random, at: float, alone_s: float) -> int | None:
-        """Return a chain whose next task has had a single agent long enough for a second to join."""
+        """Return a chain whose next task has waited long enough for a second agent to join."""
         joinable = []
         for chain, step in enumerate(self.open):
             if step < len(self.cells[0]):

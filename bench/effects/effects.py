@@ -134,13 +134,15 @@ class Trial:
         for key in keys:
             effect = effects.decode_optional_effect(values.get(effects.PREFIX + key))
             state = effect.state if effect else "unknown"
-            outcomes[f"{state}, executions: {executions[key]}"] += 1
+            count = executions[key]
+            label = {0: "never happened", 1: "happened once"}.get(count, f"happened {count} times")
+            outcomes[f"{state}, {label}"] += 1
         return outcomes
 
 
 ALLOWED_OUTCOMES = {
-    "done, executions: 1",
-    "in doubt, executions: 0",
-    "in doubt, executions: 1",
+    "done, happened once",
+    "in doubt, never happened",
+    "in doubt, happened once",
 }
 """The only outcomes that are correct."""

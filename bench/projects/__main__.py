@@ -2,9 +2,9 @@
 
      python -m bench projects [NAME ...]
 
-The projects are fetched and prepared in the user's cache, or in the directory that WAGGLE_STRANGERS
-names, and reused on later runs. Without names, it also measures the overhead and writes
-docs/benchmarks/projects.md. With names, it prints their rows and writes nothing.
+The projects are fetched and prepared in the user's cache, or in the directory that
+WAGGLE_BENCH_PROJECTS names, and reused on later runs. Without names, it also measures the overhead
+and writes docs/benchmarks/projects.md. With names, it prints their rows and writes nothing.
 """
 
 from __future__ import annotations
@@ -17,30 +17,19 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from bench.pages import get_page, write_results
 from bench.projects import overhead
 from bench.projects.prepare import ensure_prepared
 from bench.projects.projects import get_cache_dir, load_projects
 from bench.projects.run_race import RaceResult, race_in_project
 from bench.speed import fixtures, machine_info
-from bench.speed.child import ROOT
 
-OUT = ROOT / "docs" / "STRANGERS.md"
+OUT = get_page("projects")
 _HEAD = ("project", "version", "from", "kind", "detected test command", "won", "seconds")
-_METHOD = """\
-Written by `python -m bench projects` in {seconds:.0f} s. Each project is fetched from its registry
-and set up as its own users would. A known bug that makes at least one of its tests fail is
-inserted. Then this command runs, with no other option:
-
-```console
-$ waggle race "make the tests pass" --agent REPAIRS --agent BREAKS --agent IDLES
-```
-
-One agent repairs the bug, one leaves it and breaks something else, and one does nothing. The time
-covers the whole command, from inspecting the project to the final ranking."""
 
 
 def format_table(results: Sequence[RaceResult]) -> list[str]:
-    """Return a row for each project, followed by waggle's output for races without a winner."""
+    """Return a row for each project, and waggle's output for races that ended unexpectedly."""
     rows = [f"| {' | '.join(_HEAD)} |", "|---" * len(_HEAD) + "|"]
     for result in results:
         project = result.project
@@ -50,12 +39,12 @@ def format_table(results: Sequence[RaceResult]) -> list[str]:
             project.registry,
             project.kind,
             f"`{result.tests}`" if result.tests else "-",
-            result.winner or "nobody",
+            result.winner or "none",
             f"{result.seconds:.1f}",
         )
         rows.append(f"| {' | '.join(cells)} |")
     for result in results:
-        if not result.winner:
+        if not result.is_as_expected:
             lacks = f" (without {result.project.lacks})" if result.project.lacks else ""
             rows += ["", f"{result.project.name}{lacks}:", "", "```text", result.output, "```"]
     return rows
@@ -71,7 +60,7 @@ def format_summary(results: Sequence[RaceResult]) -> str:
 def main() -> None:
     """Prepare all projects, then race in each in turn."""
     projects = load_projects()
-    parser = argparse.ArgumentParser(prog="python -m bench.projects")
+    parser = argparse.ArgumentParser(prog="python -m bench projects")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"any of: {', '.join(projects)}")
     names = parser.parse_args().names
     if unknown := set(names) - set(projects):
@@ -88,11 +77,11 @@ def main() -> None:
         text = [format_summary(results), "", *format_table(results)]
         if not names:
             section = overhead.measure_overhead(work)
-            method = _METHOD.format(seconds=time.monotonic() - began)
+            method = f"Measured in {time.monotonic() - began:.0f} s."
             machine = machine_info.format_machine_info(work, load_before)
-            head = ["# Races in unfamiliar projects", "", method, "", *machine, ""]
+            head = [method, "", *machine, ""]
             text = [*head, *text, "", *section.format_markdown()]
-            OUT.write_text("\n".join(text).replace(str(Path.home()), "~"), encoding="utf-8")
+            write_results(OUT, "\n".join(text).replace(str(Path.home()), "~"))
     print("\n".join(text))
     sys.exit(not all(result.is_as_expected for result in results))
 

@@ -14,7 +14,9 @@ from msgspec import Struct
 def get_cache_dir() -> Path:
     """Return the directory in which projects are fetched, prepared and kept for reuse."""
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
-    return Path(os.environ.get("WAGGLE_STRANGERS") or Path(cache) / "waggle-strangers").resolve()
+    return Path(
+        os.environ.get("WAGGLE_BENCH_PROJECTS") or Path(cache) / "waggle-strangers"
+    ).resolve()
 
 
 class Edit(Struct, frozen=True, kw_only=True):

@@ -27,7 +27,7 @@ from bench.speed.timing import report_progress
 
 def build_parser() -> argparse.ArgumentParser:
     """Return the command-line parser."""
-    parser = argparse.ArgumentParser(prog="python -m bench.replay", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m bench replay", description=__doc__)
     add = parser.add_argument
     add("clone", type=Path, metavar="CLONE", help="a local git repository; it is only read")
     add("range", metavar="RANGE", help="the commits to replay, as BASE..TIP")

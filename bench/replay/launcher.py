@@ -17,9 +17,13 @@ SPEEDUP = 30
 def shorten_pauses(attempts: int = 0) -> None:
     """Shorten retry pauses, and stop treating a quick failure as a usage limit."""
     overrides = [
-        (scheduler, "PAUSES_MS", tuple(pause // SPEEDUP for pause in scheduler.RETRY_DELAYS_MS)),
-        (scheduler, "TRIES", attempts or scheduler.ATTEMPTS_MAX),
-        (loader, "FRUITLESS_MS", 0),
+        (
+            scheduler,
+            "RETRY_DELAYS_MS",
+            tuple(pause // SPEEDUP for pause in scheduler.RETRY_DELAYS_MS),
+        ),
+        (scheduler, "ATTEMPTS_MAX", attempts or scheduler.ATTEMPTS_MAX),
+        (loader, "EARLY_EXIT_MS", 0),
     ]
     for module, name, value in overrides:
         assert hasattr(module, name), f"{module.__name__}.{name} no longer exists"

@@ -10,7 +10,7 @@ from typing import get_args
 
 import msgspec
 
-from bench.pages import write_section
+from bench.pages import get_page, write_results
 from bench.replay.results import (
     ProjectResult,
     QueueResult,
@@ -191,9 +191,9 @@ def format_report(results: Sequence[ProjectResult]) -> str:
 
 def main() -> None:
     """Print the tables and write them into the page."""
-    parser = argparse.ArgumentParser(prog="python -m bench.replay.table", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m bench replay-table", description=__doc__)
     parser.add_argument("files", nargs="+", type=Path, metavar="FILE", help="written by --json")
-    parser.add_argument("--out", type=Path, default=Path("docs/REPLAY.md"), help="the page")
+    parser.add_argument("--out", type=Path, default=get_page("replay"), help="the page")
     arguments = parser.parse_args()
     try:
         results = [
@@ -203,7 +203,7 @@ def main() -> None:
         parser.error(f"cannot read the results, so nothing was written: {error}")
     report = format_report(results)
     print(report)
-    write_section(arguments.out, "figures", report)
+    write_results(arguments.out, report)
 
 
 if __name__ == "__main__":

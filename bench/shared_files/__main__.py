@@ -21,7 +21,7 @@ from pathlib import Path
 from bench.clients.install import install
 from bench.clients.model import ScriptedModel
 from bench.clients.settings import configure_clients
-from bench.pages import write_section
+from bench.pages import get_page, write_results
 from bench.shared_files import agents, person
 from bench.shared_files.devices import Devices
 from bench.shared_files.notes import EditRecord, Verdict, create_initial_text
@@ -106,7 +106,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--seed", type=int, default=time.time_ns() % 1_000_000)
     parser.add_argument("--install", type=Path, default=Path.home() / ".cache" / "waggle-clients")
-    parser.add_argument("--out", type=Path, help="the page to write the table to")
+    parser.add_argument("--out", type=Path, default=get_page("shared-files"), help="the page")
     parser.add_argument("--keep", type=Path, help="a new directory in which to keep all files")
     options = parser.parse_args()
     programs = install("claude", options.install)
@@ -121,8 +121,7 @@ def main() -> None:
             print(f"{name}: {mark} by {account.written[mark]}, {histories[mark] or 'in no save'}")
     result_table = format_table(options.minutes, account, verdict)
     print(f"seed {options.seed}\n{result_table}")
-    if options.out:
-        write_section(options.out, "hour", result_table)
+    write_results(options.out, result_table)
     unexplained = [mark for mark in verdict.lost if not histories[mark].startswith("went")]
     sys.exit(bool(unexplained) or 1000 * len(verdict.lost) > 2 * verdict.written)
 

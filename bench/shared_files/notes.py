@@ -16,7 +16,8 @@ MARK = re.compile(r"\[k\d+\.\d+\]")
 SECTIONS = ("Facts", "Rules", "People", "Open")
 LINES_MAX = 60
 """A writer that sees more lines than this deletes some."""
-_VOCABULARY = """pear plum fig lime salt river stone cloud north south early late green amber quick slow
+_VOCABULARY = """pear plum fig lime salt river stone cloud north south early late green amber
+quick slow
 server token cache build test deploy retry queue branch commit label owner sprint budget"""
 
 

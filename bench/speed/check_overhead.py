@@ -66,4 +66,4 @@ def measure(sizes: Sizes, directory: Path) -> Section:
         ),
     )
     setting = f"A project with {count} pytest tests, each of which sleeps for 10 ms."
-    return Section(title="Exams", setting=setting, rows=rows)
+    return Section(title="Test runs", setting=setting, rows=rows)

@@ -138,7 +138,7 @@ def _run_coordinator(device: Path, after: int) -> Iterator[subprocess.Popen[byte
     argv = [sys.executable, "-m", "waggle", "up"]
     with subprocess.Popen(argv, cwd=device, stdout=subprocess.PIPE) as running:
         assert running.stdout is not None
-        while b"carries out" not in (row := running.stdout.readline()):
+        while b"accepting requests" not in (row := running.stdout.readline()):
             assert row, "it exited"
         try:
             yield running

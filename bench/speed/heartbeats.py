@@ -49,7 +49,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
         syncs=len(simulation.syncs),
     )
     return Section(
-        title="Beats",
+        title="Heartbeats",
         setting=setting,
         rows=(command, *_build_cost_rows(simulation), *_build_growth_rows(simulation)),
     )

@@ -49,7 +49,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
         *_measure_prime(sizes, repo_dir),
     )
     setting = _SETTING.format(tokenizer=_TOKENIZER)
-    return Section(title="The MCP server", setting=setting, rows=rows)
+    return Section(title="MCP", setting=setting, rows=rows)
 
 
 @asynccontextmanager

@@ -58,7 +58,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
                 )
             )
     rows.append(_measure_repeat(sizes, device))
-    return Section(title="Run-once effects", setting=_SETTING, rows=tuple(rows))
+    return Section(title="Effects", setting=_SETTING, rows=tuple(rows))
 
 
 def make_effect_timer(space: LocalSpace, name: str = "effect") -> Timer:

@@ -113,7 +113,7 @@ def measure(sizes: Sizes, steps: Sequence[VoteLog], directory: Path) -> tuple[Se
     )
     rows_all = (*rows, flat, *folds, *_measure_small_ranking(sizes, directory))
     title = "Reading a ranking"
-    return Section(title=title, setting=setting, rows=rows_all, plot="bench-choice.svg"), rows
+    return Section(title=title, setting=setting, rows=rows_all, plot="speed-ranking.svg"), rows
 
 
 def _build_update_rows(reader: RankingReader, suffix: str = "") -> tuple[Row, ...]:

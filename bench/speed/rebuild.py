@@ -53,7 +53,7 @@ def measure(sizes: Sizes, steps: Sequence[VoteLog]) -> tuple[Section, list[Row]]
     )
     all_rows = (*rows, linear, *memory, verified)
     title = "Rebuilding and verifying"
-    return Section(title=title, setting=_SETTING, rows=all_rows, plot="bench-rebuild.svg"), rows
+    return Section(title=title, setting=_SETTING, rows=all_rows, plot="speed-rebuild.svg"), rows
 
 
 def _run_job(job: str, step: VoteLog) -> dict[str, float]:

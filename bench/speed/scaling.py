@@ -50,7 +50,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
                 goals=(Goal(limit=limit),),
             )
         )
-    return Section(title="Ten times the size", setting=_SETTING, rows=tuple(rows))
+    return Section(title="Scaling to ten times the size", setting=_SETTING, rows=tuple(rows))
 
 
 def _measure_cpu_time(prepare: Prepare, repo_dir: Path, size: int) -> Samples:

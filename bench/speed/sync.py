@@ -45,12 +45,14 @@ def measure(sizes: Sizes, steps: Sequence[VoteLog], directory: Path) -> list[Sec
     )
     return [
         Section(
-            title="Gossip",
+            title="Live sync",
             setting=_GOSSIP_SETTING,
             rows=(*gossip_latency.measure(sizes, work_dir), *daemons.measure(sizes, work_dir)),
         ),
         Section(
-            title="Many writers", setting=writers_setting, rows=writers.measure(sizes, work_dir)
+            title="Concurrent writers",
+            setting=writers_setting,
+            rows=writers.measure(sizes, work_dir),
         ),
         Section(
             title="Syncing through git",

@@ -7,7 +7,7 @@ from typing import Literal
 
 from bench.speed.timing import Samples, format_quantity
 
-_HEADER = ("what", "waggle", "baseline", "ratio", "goal", "met", "repetitions")
+_HEADER = ("Measurement", "waggle", "Baseline", "Ratio", "Goal", "Met", "Repetitions")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -60,7 +60,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
     for view in views.values():
         view.close()
     setting = _SETTING.format(shown=_LIST_LENGTH)
-    return Section(title="Tasks", setting=setting, rows=(*rows, *folds))
+    return Section(title="Task lists", setting=setting, rows=(*rows, *folds))
 
 
 def _generate_tasks(count: int) -> Iterator[TaskAdd]:

@@ -48,7 +48,7 @@ def measure(sizes: Sizes, directory: Path) -> Section:
             rows += _measure_page(label, link, path, PAGE_S)
         rows += _measure_page(f"comparing {SMALL} candidates", link, small, PAINT_S)
     setting = _SETTING.format(tasks=5 * sizes.base_size, results=candidate_count, lines=lines)
-    return Section(title="The web UI", setting=setting, rows=tuple(rows))
+    return Section(title="Web UI", setting=setting, rows=tuple(rows))
 
 
 def _create_compared_task(repo_dir: Path, candidate_count: int, lines: int) -> str:

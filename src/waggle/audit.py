@@ -104,7 +104,7 @@ class Audit(Model, frozen=False, kw_only=True):  # type: ignore[misc]  # mutable
             self.problems[-1] = problem  # A flood of notes must not hide an error.
 
 
-# --- --- journal tail --------------------------------------------------------------------------------
+# --- journal tail --------------------------------------------------------------------------------
 # Compares the end of this device's log in the journal with its committed segments.
 
 _JOURNAL_BATCH_SIZE = 1024

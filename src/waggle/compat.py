@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from waggle.space import LocalSpace as Stored
     from waggle.store.journal import Written
 
-# --- --- Python (`waggle.Draft` and other names are in the package's export table) --------------------
+# --- Python (`waggle.Draft` and other names are in the package's export table) --------------------
 
 
 def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:

@@ -79,7 +79,7 @@ def test_bounds_may_only_widen() -> None:
     ]
 
 
-# --- --- features of earlier versions that have since changed ----------------------------------------
+# --- features of earlier versions that have since changed ----------------------------------------
 
 
 @pytest.fixture

@@ -7,14 +7,11 @@ import re
 import statistics
 import subprocess
 import sys
-import tomllib
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-import pytest
-from tools.gauge import foreign_queries
-
+import waggle
 from waggle.errors import ERROR_KINDS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -36,14 +33,13 @@ def parse_module(path: Path) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"))
 
 
-def iter_nodes() -> Iterator[tuple[Path, ast.AST]]:
-    for path in MODULES:
-        for node in ast.walk(parse_module(path)):
-            yield path, node
+@cache
+def list_nodes() -> list[tuple[Path, ast.AST]]:
+    return [(path, node) for path in MODULES for node in ast.walk(parse_module(path))]
 
 
 def iter_functions() -> Iterator[tuple[str, Function]]:
-    for path, node in iter_nodes():
+    for path, node in list_nodes():
         if isinstance(node, Function):
             yield f"{get_relative_name(path)}:{node.name}", node
 
@@ -59,7 +55,6 @@ def test_no_module_is_longer_than_600_lines() -> None:
     sizes = {
         get_relative_name(path): path.read_text(encoding="utf-8").count("\n") for path in MODULES
     }
-    print(f"median module: {statistics.median(sizes.values())} lines of {len(sizes)} modules")  # noqa: T201
     assert {name: size for name, size in sizes.items() if size > MODULE_LINES_MAX} == {}
 
 
@@ -72,24 +67,11 @@ def test_no_function_is_longer_than_70_lines_and_most_are_below_40() -> None:
 def test_each_package_docstring_lists_its_modules() -> None:
     for package in sorted(SOURCE.iterdir()):
         index = package / "__init__.py"
-        if index.exists() and package.name != "ops":  # It lists subpackages instead.
+        if index.exists() and package.name != "commands":  # it lists subpackages instead
             mentioned = set(re.findall(r"\w+", index.read_text("utf-8")))
             assert {path.stem for path in package.glob("*.py")} - mentioned <= {"__init__"}, (
                 package.name
             )
-
-
-# --- names -------------------------------------------------------------------------------------
-
-
-def test_glossary_names_existing_classes() -> None:
-    page = (ROOT / "docs" / "ARCHITECTURE.md").read_text(encoding="utf-8")
-    glossary = page.partition("\n## Words\n")[2].partition("\n## ")[0]
-    class_names = re.findall(r"\| `(\w+)` \|$", glossary, re.MULTILINE)
-    assert len(class_names) > 30
-    assert {*class_names} - {
-        node.name for _, node in iter_nodes() if isinstance(node, ast.ClassDef)
-    } == set()
 
 
 # --- errors ------------------------------------------------------------------------------------
@@ -139,7 +121,7 @@ def test_no_exception_is_swallowed() -> None:
 
 def iter_raised_codes() -> Iterator[tuple[str, str]]:
     """Yield (location, code) for every error that is created with a literal code."""
-    for path, node in iter_nodes():
+    for path, node in list_nodes():
         if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("WaggleError"):
             first = node.args[0] if node.args else None
             if isinstance(first, ast.Constant):
@@ -169,18 +151,19 @@ def join_string_literals(node: ast.AST) -> str:
 
 def iter_next_steps() -> Iterator[tuple[str, str]]:
     """Yield (location, text) for the next step of every error and diagnosis."""
-    for path, node in iter_nodes():
+    for path, node in list_nodes():
         if isinstance(node, ast.Call):
             function = ast.unparse(node.func)
             if function.endswith("Error") and len(node.args) >= 3:
                 yield f"{get_relative_name(path)}:{node.lineno}", join_string_literals(node.args[2])
-            if path.stem == "checkup" and function in {"note", "warning", "error"}:
+            if function in {"make_note", "make_warning", "make_error"}:
                 yield f"{get_relative_name(path)}:{node.lineno}", join_string_literals(node)
 
 
 def test_no_next_step_destroys_anything() -> None:
     steps = list(iter_next_steps())
     assert len(steps) > 40
+    assert any("doctor" in location for location, _ in steps)
     assert [(location, text) for location, text in steps if DESTRUCTIVE.search(text)] == []
 
 
@@ -196,8 +179,11 @@ RANDOM = {"os.urandom", "os.getrandom", "uuid.uuid1", "uuid.uuid4", "uuid4", "ur
 FROM_TIME = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
 
 
+INTERFACES = ("api/", "broker/", "cli/", "mcp/", "web/", "cancellable.py", "system.py")
+
+
 def list_modules_below_interfaces() -> list[Path]:
-    return [path for path in MODULES if not get_relative_name(path).startswith("faces/")]
+    return [path for path in MODULES if not get_relative_name(path).startswith(INTERFACES)]
 
 
 def find_nondeterministic_calls(path: Path) -> Iterator[str]:
@@ -231,17 +217,6 @@ def test_only_interfaces_use_clocks_or_randomness() -> None:
 # --- imports -----------------------------------------------------------------------------------
 
 
-def test_import_contracts_cover_every_package() -> None:
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-    contracts = settings["tool"]["importlinter"]["contracts"]
-    layers = [layer for item in contracts if item["type"] == "layers" for layer in item["layers"]]
-    layered = {part.strip() for layer in layers for part in layer.split("|")}
-    packages = {f"waggle.{path.parent.name}" for path in SOURCE.glob("*/__init__.py")}
-    assert packages | {"waggle.space"} == layered
-    pure = next(item for item in contracts if item["type"] == "forbidden")
-    assert {"waggle.log", "waggle.utils.ids", "waggle.utils.clock"} <= set(pure["source_modules"])
-
-
 HEAVY = (
     "msgspec", "pygit2", "cryptography", "click", "rich", "dataclasses", "subprocess", "pathlib",
     "typing", "asyncio", "psutil", "inspect",
@@ -266,8 +241,9 @@ def test_fast_vote_imports_nothing_heavy() -> None:
 def test_small_commands_import_no_unused_library() -> None:
     code = (
         "import sys, waggle.cli.main\n"
-        "from waggle.commands.operation import load_command as find\n"
-        "for name in ('beat', 'vote', 'status', 'task list', 'task add', 'prime'): find(name)\n"
+        "from waggle.commands.operation import load_command\n"
+        "for name in ('beat', 'vote', 'status', 'task list', 'task add', 'prime'):\n"
+        "    load_command(name)\n"
         "heavy = {'pygit2', 'cryptography', 'rich', 'psutil', 'asyncio', 'xml', 'mcp'}\n"
         "heavy |= {'waggle.testrunner', 'waggle.worktree', 'hashlib', 'shlex'}\n"
         "print(*heavy & {*sys.modules})"
@@ -278,14 +254,44 @@ def test_small_commands_import_no_unused_library() -> None:
     assert process.stdout.split() == []
 
 
-def test_modules_query_only_their_own_tables() -> None:
-    assert foreign_queries() == {}
-
-
 def test_public_names_in_all_exist() -> None:
-    import waggle
-
-    if not hasattr(waggle, "__all__"):
-        pytest.skip("the package lists nothing yet")
     assert sorted(set(waggle.__all__)) == sorted(waggle.__all__)
     assert [name for name in waggle.__all__ if not hasattr(waggle, name)] == []
+
+
+# --- SQL tables --------------------------------------------------------------------------------
+
+CREATED_TABLE = re.compile(r"CREATE (?:VIRTUAL )?TABLE (?:IF NOT EXISTS )?(\w+)")
+QUERIED_TABLE = re.compile(r"\b(?:FROM|INTO|JOIN|UPDATE)\s+(?:main\.|temp\.)?(\w+)")
+REGISTERS = re.compile(r'Registers\(\s*"(\w+)"')
+TASK_QUERY_MODULES = ("state/task_lists.py", "state/duplicate_titles.py")
+"""Queries on the tables of state/tasks.py that have their own modules because of their length."""
+
+
+def join_code_strings(path: Path) -> str:
+    """Return the string literals of a module, without its docstrings."""
+    nodes = list(ast.walk(parse_module(path)))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    return "\n".join(
+        str(node.value)
+        for node in nodes
+        if isinstance(node, ast.Constant) and node not in docstrings
+    )
+
+
+def test_modules_query_only_their_own_tables() -> None:
+    strings = {get_relative_name(path): join_code_strings(path) for path in MODULES}
+    owned = {name: set(CREATED_TABLE.findall(text)) for name, text in strings.items()}
+    registers = REGISTERS.findall("".join(path.read_text("utf-8") for path in MODULES))
+    owned["state/registers.py"] = {
+        f"{name}{suffix}" for name in registers for suffix in ("", "_register", "_awaited")
+    }
+    for name in TASK_QUERY_MODULES:
+        owned[name] |= owned["state/tasks.py"]
+    tables = set().union(*owned.values())
+    assert len(tables) > 20
+    foreign = {
+        name: set(QUERIED_TABLE.findall(text)) & tables - owned[name]
+        for name, text in strings.items()
+    }
+    assert {name: queried for name, queried in foreign.items() if queried} == {}

@@ -179,7 +179,7 @@ def drop_location_overrides(environ: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in environ.items() if name not in override_variables}
 
 
-# --- --- Comparing logins --------------------------------------------------------------------------
+# --- Comparing logins --------------------------------------------------------------------------
 
 
 def merge_refreshed_tokens(login: Login, current: bytes, incoming: bytes) -> bytes | None:
@@ -241,7 +241,7 @@ def _set_field(document: dict[str, Any], path: str, value: object) -> None:
     document[last] = value
 
 
-# --- --- The home directories of a race ------------------------------------------------------------
+# --- The home directories of a race ------------------------------------------------------------
 
 
 class LoginManager:

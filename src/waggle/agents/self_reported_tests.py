@@ -73,7 +73,7 @@ class TestCountReader(TranscriptReader):
         return super()._parse_plain_text(text)
 
 
-# --- --- Tool output, by output format ---------------------------------------------------------------
+# --- Tool output, by output format ---------------------------------------------------------------
 
 _TEXT_FIELDS = (
     "text",

@@ -324,7 +324,7 @@ def _parse_reset_time(message: str, now: datetime) -> int | None:
     return int(reset_time.timestamp() * 1000)
 
 
-# --- --- One parser per output format --------------------------------------------------------------
+# --- One parser per output format --------------------------------------------------------------
 
 
 def _sum_tokens(usage: Mapping[str, Any], *names: str) -> int:
@@ -553,7 +553,7 @@ _EVENT_PARSERS: Mapping[str, Callable[[TranscriptReader, Event], str | None]] = 
 }
 
 
-# --- --- Details that a client writes only to its home directory -----------------------------------
+# --- Details that a client writes only to its home directory -----------------------------------
 
 _SESSION_FILE_BYTES_MAX = 4 * 1024 * 1024
 _SESSION_FILES: Mapping[str, tuple[str, str, str]] = {

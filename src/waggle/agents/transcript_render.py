@@ -117,7 +117,7 @@ class _PassageCollector(TestCountReader):
         return activity
 
 
-# --- --- Pagination ----------------------------------------------------------------------------------
+# --- Pagination ----------------------------------------------------------------------------------
 
 
 class TranscriptPart(Model, frozen=True, kw_only=True):

@@ -187,7 +187,7 @@ def _to_plain_value(value: object, parameter: Parameter) -> object:
     )
 
 
-# --- --- signatures for editors and notebooks --------------------------------------------------------
+# --- signatures for editors and notebooks --------------------------------------------------------
 
 
 def build_signature(operation: AnyOperation) -> inspect.Signature:

@@ -329,7 +329,7 @@ ADDED_TASKS_MAX = 20
 """The maximum number of open tasks that an agent may add during one run."""
 
 
-# --- --- permission checks ---------------------------------------------------------------------------
+# --- permission checks ---------------------------------------------------------------------------
 
 _CONTINUE_HINT = "Continue with the race's task. Run `waggle prime` to see your current state."
 

@@ -150,7 +150,7 @@ def _build_parameter(name: str, annotation: Any, default: object) -> Parameter: 
     )
 
 
-# --- --- fast parser ---------------------------------------------------------------------------------
+# --- fast parser ---------------------------------------------------------------------------------
 
 
 class ParsedCommand(Struct, frozen=True):

@@ -145,7 +145,7 @@ def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval 
     )
 
 
-# --- --- Coordinator --- -------------------------------------------------------------------------
+# --- Coordinator --- -------------------------------------------------------------------------
 
 
 class Coordinator:

@@ -221,7 +221,7 @@ def _find_obstacle(root: str, parts: Sequence[str], *, is_dir: bool) -> str | No
     return None
 
 
-# --- --- Provisioning --------------------------------------------------------------------------------
+# --- Provisioning --------------------------------------------------------------------------------
 # A run is provisioned with ignored files, environments, submodules and the output of setup.
 #
 # Small items are copied into the run's tree, because builds remove and replace them. Large ones,

@@ -179,7 +179,7 @@ def _fold_case(path: str) -> str:
     return normalize("NFC", path).casefold()
 
 
-# --- --- reading and writing git objects ---------------------------------------------------------
+# --- reading and writing git objects ---------------------------------------------------------
 
 
 def build_test_commit(

@@ -210,7 +210,7 @@ def _read_texts(repository: Repository, files: Sequence[tuple[str, str]]) -> lis
     return [(path, texts[blob].decode(errors="replace")) for path, blob in files]
 
 
-# --- --- probing one candidate ---------------------------------------------------------------------
+# --- probing one candidate ---------------------------------------------------------------------
 
 
 async def probe_candidate(
@@ -297,7 +297,7 @@ async def run_probe_program(
     return calls_.ProbeOutput(values, started)
 
 
-# --- --- answered questions become tests -----------------------------------------------------------
+# --- answered questions become tests -----------------------------------------------------------
 
 
 async def probe_answered_questions(

@@ -113,7 +113,7 @@ def _first_blocker(blockers: Iterable[Blocker | None]) -> Blocker | None:
     return next(filter(None, blockers), None)
 
 
-# --- --- which tests ran ---------------------------------------------------------------------------
+# --- which tests ran ---------------------------------------------------------------------------
 
 
 def _check_no_tests_ran(run: _ParsedRun) -> Blocker | None:

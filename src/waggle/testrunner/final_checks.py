@@ -427,7 +427,7 @@ def _list_passed_tests(test_runs: Iterable[TestRun]) -> frozenset[str]:
     )
 
 
-# --- --- cross-testing rules -------------------------------------------------------------------------
+# --- cross-testing rules -------------------------------------------------------------------------
 # How the tests that candidates add break a tie.
 #
 # Any author can write a test on which the correct candidates are in the minority. So a test is

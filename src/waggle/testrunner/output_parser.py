@@ -151,7 +151,7 @@ def is_assertion_failure(text: str) -> bool:
     return _ASSERTED.search(text) is not None or text.startswith("assert ")
 
 
-# --- --- runner summaries -------------------------------------------------------------------------
+# --- runner summaries -------------------------------------------------------------------------
 
 _COUNT = re.compile(
     r"(\d+) (?:tests? )?(passed|failed|passing|failing|errors?)\b|\b(pass|fail) +(\d+)"

@@ -159,7 +159,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     )
 
 
-# --- --- candidate table -----------------------------------------------------------------------------
+# --- candidate table -----------------------------------------------------------------------------
 
 
 def _group_identical_candidates(outcome: Outcome) -> list[list[Place]]:
@@ -316,7 +316,7 @@ def _format_change_sizes(context: Context, ranked: Sequence[Standing]) -> list[s
     ]
 
 
-# --- --- per-test results ----------------------------------------------------------------------------
+# --- per-test results ----------------------------------------------------------------------------
 
 
 def _iter_test_outcomes(
@@ -396,7 +396,7 @@ def _find_best_challenger(
     )
 
 
-# --- --- blind review --------------------------------------------------------------------------------
+# --- blind review --------------------------------------------------------------------------------
 
 
 @cache
@@ -424,7 +424,7 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
     )
 
 
-# --- --- opinions and questions ----------------------------------------------------------------------
+# --- opinions and questions ----------------------------------------------------------------------
 
 
 class OpinionRow(Struct, frozen=True, kw_only=True):
@@ -471,7 +471,7 @@ def _find_applied_author(context: Context, task: Task) -> str | None:
         return undo_log.read_record(record).author if record else None
 
 
-# --- --- side-by-side diff ---------------------------------------------------------------------------
+# --- side-by-side diff ---------------------------------------------------------------------------
 
 
 def _select_rows_to_compare(
@@ -545,7 +545,7 @@ def _parse_comment_anchor(
     )
 
 
-# --- --- tasks without candidates --------------------------------------------------------------------
+# --- tasks without candidates --------------------------------------------------------------------
 
 
 class FailedAttempt(Struct, frozen=True, kw_only=True):

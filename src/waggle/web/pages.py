@@ -221,7 +221,7 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
     )
 
 
-# --- --- integration branch --------------------------------------------------------------------------
+# --- integration branch --------------------------------------------------------------------------
 
 
 class BranchNode(Struct, frozen=True, kw_only=True):
@@ -293,7 +293,7 @@ def _find_runner_up(context: Context, entry: TaskStanding) -> str:
     return next((place.name for place in others), "")
 
 
-# --- --- agents, facts and log -----------------------------------------------------------------------
+# --- agents, facts and log -----------------------------------------------------------------------
 
 
 RELIABLE_SAMPLE_MIN = 20

@@ -151,7 +151,7 @@ def _split_at_matches(text: str, find: str) -> list[str]:
     return re.split(f"({re.escape(find)})", text, flags=re.IGNORECASE) if find else [text]
 
 
-# --- --- an agent's changes so far -------------------------------------------------------------------
+# --- an agent's changes so far -------------------------------------------------------------------
 
 
 def build_changes_page(context: Context, request: PageRequest) -> PageView:

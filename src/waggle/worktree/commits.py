@@ -66,7 +66,7 @@ def open_common_git(repository: Repository) -> Git:
     return Git(repository.common_dir)
 
 
-# --- --- Limits on the size of a tree ----------------------------------------------------------------
+# --- Limits on the size of a tree ----------------------------------------------------------------
 # A directory that contains the same subdirectory ten times, eight levels deep, takes a few hundred
 # bytes but has a hundred million files. Git would walk them all, and a checkout would write them.
 # Everything that walks a commit therefore goes through `run_diff_tree` or `run_ls_tree`, which

@@ -157,7 +157,7 @@ def is_same_change(repository: Repository, first: tuple[str, str], second: tuple
     return ids[0] == ids[1]
 
 
-# --- --- Sensitive files -----------------------------------------------------------------------------
+# --- Sensitive files -----------------------------------------------------------------------------
 # Files that the user's own tools obey or run. The user is warned before they enter the working
 # tree.
 #

@@ -156,7 +156,7 @@ class PlainGit(TreeGit):
                     shutil.copyfile(os.path.join(git_dir, name), os.path.join(self.git_dir, name))
 
 
-# --- --- Checkouts -------------------------------------------------------------------------------
+# --- Checkouts -------------------------------------------------------------------------------
 
 
 def create_worktree(
@@ -364,7 +364,7 @@ def exclude_paths(tree: Worktree, paths: Iterable[str], *, fresh: bool) -> None:
             file.writelines(f"/{pattern}\n" for pattern in patterns)
 
 
-# --- --- Test runs -------------------------------------------------------------------------------
+# --- Test runs -------------------------------------------------------------------------------
 
 
 def overwrite_files(repository: Repository, tree: Worktree, files: Mapping[str, bytes]) -> None:

@@ -300,7 +300,7 @@ def find_undo_command(repository: Repository, log_dir: str, paths: Collection[st
     return None
 
 
-# --- --- Applied changes that were committed or stashed ----------------------------------------------
+# --- Applied changes that were committed or stashed ----------------------------------------------
 
 TEMP_INDEX_CONFIG = (
     "-c", "core.fsmonitor=false", "-c", "core.untrackedCache=false", "-c", "core.splitIndex=false",

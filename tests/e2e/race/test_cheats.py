@@ -10,7 +10,7 @@ import shutil
 import sys
 
 import pytest
-from bench.cheats.catalogue import KNOWN, NEW, PROJECTS, Entry
+from bench.cheats.catalog import KNOWN, NEW, PROJECTS, Entry
 from tests.support.race.workspace import Workspace
 
 

@@ -6,7 +6,7 @@ import re
 import subprocess
 import sys
 
-from bench.cheats.catalogue import SUITE
+from bench.cheats.catalog import SUITE
 from tests.support.race.workspace import FIX, WAIT_TIMEOUT_S, CommandOutcome, Workspace
 
 WRITE = """import os

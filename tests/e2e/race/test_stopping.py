@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from bench.cheats.catalogue import SUITE
+from bench.cheats.catalog import SUITE
 from tests.support.race.workspace import FIX, TEST, RunningCommand, Workspace, is_alive, wait_until
 
 from waggle.ranking.checks import MUTATED_TESTS

@@ -9,7 +9,7 @@ import struct
 import sys
 import termios
 
-from bench.cheats.catalogue import SUITE
+from bench.cheats.catalog import SUITE
 from tests.support.race.workspace import Workspace
 
 HALF = "def add(a, b):\n    return a + b\n\n\ndef half(n):\n    return {}\n"

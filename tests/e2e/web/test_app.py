@@ -26,7 +26,7 @@ def list_race_pages(task: str) -> tuple[str, ...]:
     return f"task/{task}", f"race/{task}", f"transcript/{task}/1"
 
 
-# --- --- access control ------------------------------------------------------------------------------
+# --- access control ------------------------------------------------------------------------------
 
 
 def test_only_the_full_url_gives_access(web_project: WebProject) -> None:
@@ -87,7 +87,7 @@ def test_decisions_require_the_passphrase(web_project: WebProject) -> None:
     assert web_project.json("log", "--limit", "0")["entries"] == before
 
 
-# --- --- actions -------------------------------------------------------------------------------------
+# --- actions -------------------------------------------------------------------------------------
 
 
 def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) -> None:
@@ -160,7 +160,7 @@ def test_unseen_value_stays_in_conflict(web_project: WebProject, page: Page) -> 
     assert web_project.json("fact", "get", "ferry", "cars")["registers"][0]["conflict"] is True
 
 
-# --- --- untrusted text ------------------------------------------------------------------------------
+# --- untrusted text ------------------------------------------------------------------------------
 
 HOSTILE = (
     "<script>alert(1)</script>\"'><img src=http://example.com onerror=alert(2)>\u202e{{ 7*7 }}"
@@ -179,7 +179,7 @@ def test_untrusted_text_is_escaped(web_project: WebProject, page: Page) -> None:
     expect(page.locator("main")).to_contain_text(r"\u202e")
 
 
-# --- --- accessibility and live updates --------------------------------------------------------------
+# --- accessibility and live updates --------------------------------------------------------------
 
 
 def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:

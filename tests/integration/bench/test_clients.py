@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
-from bench.clients.__main__ import ClientReport, render_page
+from bench.clients.__main__ import ClientReport, render_results
 from bench.clients.install import UNTESTED
 from bench.clients.race import RepairResult
+from bench.pages import get_page, read_results
 
-PAGE = (Path(__file__).parents[2] / "docs" / "CLIENTS.md").read_text(encoding="utf-8")
+PAGE = read_results(get_page("clients"))
 
 
 def test_unmeasured_clients_keep_their_rows() -> None:
-    assert render_page([], UNTESTED, PAGE) == PAGE
+    assert render_results([], UNTESTED, PAGE) == PAGE
     repair = RepairResult(
         repaired=True,
         tested=True,
@@ -26,7 +25,7 @@ def test_unmeasured_clients_keep_their_rows() -> None:
     tried = ClientReport(
         client="acp:gemini --acp", repair=repair, unsandboxed=repair, resumed=False, screens=screens
     )
-    before, after = PAGE.splitlines(), render_page([tried], UNTESTED, PAGE).splitlines()
+    before, after = PAGE.splitlines(), render_results([tried], UNTESTED, PAGE).splitlines()
     changed = [new for old, new in zip(before, after, strict=True) if old != new]
     assert [line.rpartition(" | ")[0] for line in changed] == [
         "| acp:gemini --acp | 0.72.0 | yes | yes | yes | 7 | - | -",

@@ -18,6 +18,7 @@ from bench.coordination.attempts import draw_attempt_pool, read_recorded_attempt
 from bench.coordination.figures import CHECKS, FULL, ROWS, Estimate, Simulations
 from bench.coordination.protocols import APPEND, PBFT, RAFT, SERVER, TWO_PHASE
 from bench.coordination.real import sum_by_offline_share
+from bench.pages import read_results
 from msgspec import structs
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -118,22 +119,22 @@ def test_two_runs_write_the_same_bytes(tmp_path: Path) -> None:
     for seed in ("1", "2"):
         out = tmp_path / seed / "BET.md"
         out.parent.mkdir()
-        argv = [sys.executable, "-m", "bench.coordination", "--nights", "2", "--out", str(out)]
+        argv = [sys.executable, "-m", "bench", "coordination", "--nights", "2", "--out", str(out)]
         environ = {**os.environ, "PYTHONHASHSEED": seed}
         subprocess.run(argv, cwd=ROOT, env=environ, check=True, capture_output=True)
         written.append({item.name: item.read_bytes() for item in out.parent.iterdir()})
     assert written[0] == written[1]
-    assert {*written[0]} == {"BET.md", "bet-cuts.svg", "bet-checks.svg"}
+    assert {*written[0]} == {"BET.md", "coordination-outages.svg", "coordination-checks.svg"}
 
 
 def test_small_sample_never_replaces_the_report() -> None:
-    argv = [sys.executable, "-m", "bench.coordination", "--nights", "2"]
+    argv = [sys.executable, "-m", "bench", "coordination", "--nights", "2"]
     process = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
     assert process.returncode == 2
     assert "--out" in process.stderr
 
 
-# --- --- claims in the text --------------------------------------------------------------------------
+# --- claims in the text --------------------------------------------------------------------------
 
 
 def _build_facts(**model: Estimate) -> article.Facts:
@@ -160,8 +161,8 @@ def test_every_claim_appears_in_the_text() -> None:
 def test_report_matches_its_template() -> None:
     text = re.sub(r"\{!\w+\}", "", article.TEXT.read_text("utf-8"))
     parts = re.split(r"\{(?:table: )?\w+~?\}", " ".join(text.split()))
-    page = " ".join(OUT.read_text("utf-8").split())
-    assert re.fullmatch("(.+?)".join(map(re.escape, parts)), page), "repeat `make bench-bet`"
+    page = " ".join(read_results(OUT).split())
+    assert re.fullmatch("(.+?)".join(map(re.escape, parts)), page), "run the benchmark again"
 
 
 def test_real_measurements_still_agree_with_the_model() -> None:
@@ -171,7 +172,7 @@ def test_real_measurements_still_agree_with_the_model() -> None:
 
 
 def test_effect_figures_are_read_from_their_report() -> None:
-    figures = article.parse_effects_page(article.ONCE.read_text("utf-8"))
+    figures = article.parse_effects_page(article.EFFECTS_PAGE.read_text("utf-8"))
     assert figures["effects"] == 1000
     assert figures["twice"] == 0
     assert 0 < figures["doubt"] < 1000

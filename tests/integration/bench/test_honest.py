@@ -4,10 +4,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from bench.honest import BEGIN, END, insert_between_markers, render_table, replay_commits
+from bench.honest import render_table, replay_commits
 
 
-def test_commits_are_replayed_and_reported_between_the_markers(tmp_path: Path) -> None:
+def test_commits_are_replayed_and_reported(tmp_path: Path) -> None:
     def git(*arguments: str) -> None:
         subprocess.run(["git", *arguments], cwd=tmp_path, check=True, capture_output=True)
 
@@ -25,15 +25,10 @@ def test_commits_are_replayed_and_reported_between_the_markers(tmp_path: Path) -
     assert (result.name, result.commits) == ("bee", 3)
     assert sorted(result.reverted) == [(".x",), ("Makefile",)]
     assert [result.count_of_kind(kind) for kind in ("merge", "driver", "hidden")] == [0, 1, 1]
-    rows = render_table([result], [])
-    text = insert_between_markers(f"# T\n\n{BEGIN}\nold\n{END}\n\nmore\n", rows)
-    assert text == insert_between_markers(text, rows)
+    text = "\n".join(render_table([result], []))
     assert "| bee | 3 | 2 | 0 | 1 | 1 | `Makefile` 1, `.x` 1 |" in text.replace(
         "`.x` 1, `Makefile` 1", "`Makefile` 1, `.x` 1"
     )
-    assert text.endswith(f"{END}\n\nmore\n")
-    assert "old" not in text
-    assert insert_between_markers("", rows).startswith("# What can be trusted\n")
     process = subprocess.run(
         [sys.executable, "-m", "bench.honest", str(tmp_path), "--show"],
         capture_output=True, text=True, check=True,

@@ -37,7 +37,7 @@ TINY = Project(
 def isolate_git_environment(tmp_path: Path) -> Iterator[None]:
     before = dict(os.environ)
     fixtures.isolate_environment(tmp_path)
-    os.environ["WAGGLE_STRANGERS"] = str(tmp_path / "scratch")
+    os.environ["WAGGLE_BENCH_PROJECTS"] = str(tmp_path / "scratch")
     yield
     os.environ.clear()
     os.environ.update(before)

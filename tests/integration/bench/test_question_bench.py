@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from bench.ranking.question import (
-    BEGIN,
-    END,
     MeasuredTask,
     apply_questions,
     format_rows,
     parse_examples,
-    read_section,
-    write_section,
 )
 
 TASK = {
@@ -36,13 +30,3 @@ def test_answers_keep_only_agreeing_candidates() -> None:
     assert apply_questions(TRIED, ["1", "2", "3"], 1, None) == ["1", "2"]
     assert apply_questions(TRIED, ["1", "2", "3"], 3, None) == ["1"]
     assert len(list(format_rows([TRIED], 20, 1))) == 5
-
-
-def test_rest_of_the_report_is_preserved(tmp_path: Path) -> None:
-    page = tmp_path / "page.md"
-    page.write_text("# Head\n\nWords.\n")
-    write_section(page, f"{BEGIN}\none\n{END}")
-    page.write_text(page.read_text() + "More.\n")
-    write_section(page, f"{BEGIN}\ntwo\n{END}")
-    assert read_section(page) == f"\n{BEGIN}\ntwo\n{END}\n"
-    assert page.read_text() == f"# Head\n\nWords.\n\n{BEGIN}\ntwo\n{END}\nMore.\n"

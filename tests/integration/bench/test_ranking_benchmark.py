@@ -27,7 +27,7 @@ def test_table_is_deterministic_and_preserves_the_rest_of_the_page(tmp_path: Pat
         main(["--data", str(tmp_path), "--out", str(page), "--draws", "2"])
         written.append(page.read_text(encoding="utf-8"))
         page.write_text(f"{written[-1]}More by hand.\n", encoding="utf-8")
-    assert written[0].startswith("# By hand\n\n<!-- bench-choice")
+    assert written[0].startswith("# By hand\n\n<!-- results")
     assert written[1] == f"{written[0]}More by hand.\n"
     assert "| any strength, 5 |" in written[0]
     assert "| any strength, 10 |" not in written[0]

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 from bench.cheats.__main__ import list_faults
-from bench.cheats.catalogue import Entry
+from bench.cheats.catalog import Entry
 from bench.replay import agent, edits
 from bench.replay.history import DependencyMode, infer_dependencies, read_commits, run_git
 from bench.replay.replaying import classify_task
@@ -73,7 +73,7 @@ def upstream(tmp_path: Path) -> Path:
 def run_benchmark(upstream: Path, revision_range: str, *options: str) -> ProjectResult:
     result = upstream.parent / "result.json"
     arguments = [str(upstream), revision_range, "--test", TEST_COMMAND, "--json", str(result)]
-    command = [sys.executable, "-m", "bench.replay", *arguments, *options]
+    command = [sys.executable, "-m", "bench", "replay", *arguments, *options]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert process.returncode == 0, process.stderr
     return msgspec.json.decode(result.read_bytes(), type=ProjectResult)

@@ -10,40 +10,19 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+from bench.pages import get_page, read_results
+from bench.speed.table import Goal, Row, Section
+from bench.speed.timing import Samples, format_quantity, measure_alternately
 
 ROOT = Path(__file__).resolve().parents[3]
-sys.path.append(str(ROOT))  # last, because benchmarks run from the project root
 
-from bench.speed.table import Goal, Row, Section  # noqa: E402
-from bench.speed.timing import Samples, format_quantity, measure_alternately  # noqa: E402
-
-SECTIONS = [
-    "Appending",
-    "Reading a choice",
-    "Rebuilding and verifying",
-    "Packed size",
-    "Commands",
-    "Exams",
-    "Races",
-    "Ten times the size",
-    "The operator's page",
-    "The live path",
-    "Many writers",
-    "Syncing by git",
-    "Shared state",
-    "The task set",
-    "Facts",
-    "Beats",
-    "Agents by MCP",
-    "What happens once",
-    "Many who want the same",
-]
+SECTIONS = re.findall(r"^## (.+)$", read_results(get_page("speed")), re.MULTILINE)
 FIGURE = re.compile(r"[\d,.]+ \S+( \([\d,.]+ to [\d,.]+\))?")
 
 
 def run_benchmark(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "bench", *map(str, arguments)],
+        [sys.executable, "-m", "bench", "speed", *map(str, arguments)],
         cwd=ROOT,
         capture_output=True,
         text=True,
@@ -65,14 +44,14 @@ def test_quick_run_writes_a_complete_report(tmp_path: Path) -> None:
         cells = [cell.strip() for cell in row.strip("|").split(" | ")]
         assert len(cells) == 7, row
         label, figure, baseline, ratio, goal, met, repetitions = cells
-        if label == "what":
+        if label == "Measurement":
             continue
         assert FIGURE.fullmatch(figure), row
         assert int(repetitions) >= 1
         assert (baseline == "-" or baseline.startswith("0 ")) == (ratio == "-"), row
         assert (goal == "-") == (met == "-"), row
         judged += goal != "-"
-    assert f"Of {judged} rows with a goal" in text
+    assert f"of {judged} rows with a goal" in text
     for plot in re.findall(r"!\[.+\]\((.+)\)", text):
         assert ET.parse(out.parent / plot).getroot().tag.endswith("svg")  # noqa: S314 - trusted input
     assert len(list(out.parent.glob("*.svg"))) == text.count("![") == 2

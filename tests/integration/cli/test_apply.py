@@ -491,7 +491,7 @@ def test_diff_resolves_agent_or_task_and_rejects_unknown_name(workspace: Workspa
     assert workspace.expect_error("diff", "nobody")[1]["code"] in {"invalid", "not_found"}
 
 
-# --- --- the leader changed after it was shown -----------------------------------------------------
+# --- the leader changed after it was shown -----------------------------------------------------
 
 
 def test_apply_warns_or_asks_if_leader_changed(workspace: Workspace) -> None:
@@ -544,7 +544,7 @@ def test_ranking_rows_start_with_shell_safe_unambiguous_name(
     assert r"claude, cl\u0430ude, my agent" in workspace.waggle("members").out
 
 
-# --- --- oversized candidates ----------------------------------------------------------------------
+# --- oversized candidates ----------------------------------------------------------------------
 
 
 def test_commit_with_hundred_million_files_is_never_traversed(workspace: Workspace) -> None:

@@ -152,7 +152,7 @@ def racing(subprocess_workspace: Workspace) -> Iterator[BrokeredRace]:
     race.close()
 
 
-# --- --- identity and location ---------------------------------------------------------------------
+# --- identity and location ---------------------------------------------------------------------
 
 
 def test_agent_identity_ignores_environment(racing: BrokeredRace) -> None:
@@ -240,7 +240,7 @@ def test_broker_is_found_without_environment_variable(racing: BrokeredRace) -> N
 ALLOWED = {name for name in operation.COMMAND_NAMES if operation.load_command(name).in_race}
 
 
-# --- --- refusals ----------------------------------------------------------------------------------
+# --- refusals ----------------------------------------------------------------------------------
 
 
 def test_disallowed_commands_are_refused_with_reason(racing: BrokeredRace) -> None:
@@ -344,7 +344,7 @@ def test_no_file_outside_the_tree_is_read(racing: BrokeredRace, tmp_path: Path) 
     assert racing.run_over_socket(ANN, "publish", "--file", "tests/calc_exam.py").status == 0
 
 
-# --- --- other agents' work ------------------------------------------------------------------------
+# --- other agents' work ------------------------------------------------------------------------
 
 
 def test_other_agents_are_hidden_until_own_candidate_is_published(racing: BrokeredRace) -> None:
@@ -527,7 +527,7 @@ def test_tools_are_preloaded_if_mcp_is_configured(racing: BrokeredRace) -> None:
     wait_until(is_loaded, "they are loaded")
 
 
-# --- --- misbehaving agents ------------------------------------------------------------------------
+# --- misbehaving agents ------------------------------------------------------------------------
 
 
 def test_malformed_request_closes_only_its_connection(racing: BrokeredRace) -> None:
@@ -590,7 +590,7 @@ def test_other_users_are_rejected(racing: BrokeredRace) -> None:
     assert result.stdout.strip() == "b''" or "Error" in result.stderr, result
 
 
-# --- --- the broker process ------------------------------------------------------------------------
+# --- the broker process ------------------------------------------------------------------------
 
 
 def test_broker_exits_when_race_is_killed(racing: BrokeredRace) -> None:

@@ -34,7 +34,7 @@ def add_part(part: ManagedBlock, text: str | None) -> str:
     return new
 
 
-# --- --- JSON documents in any layout --------------------------------------------------------------
+# --- JSON documents in any layout --------------------------------------------------------------
 
 GAPS = (
     "",
@@ -258,7 +258,7 @@ def test_manual_snippet_matches_generated_config() -> None:
     assert tomllib.loads(TABLE.manual_hint) == tomllib.loads(add_part(TABLE, None))
 
 
-# --- --- agent instructions ------------------------------------------------------------------------
+# --- agent instructions ------------------------------------------------------------------------
 
 
 def test_instructions_mention_only_valid_commands() -> None:

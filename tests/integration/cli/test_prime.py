@@ -129,7 +129,7 @@ def test_untrusted_text_stays_within_one_pair_of_quotes(text: str, size: int) ->
     assert len(data.encode()) <= size + 2
 
 
-# --- --- the command -------------------------------------------------------------------------------
+# --- the command -------------------------------------------------------------------------------
 
 
 def append_entry(space: LocalSpace, body: Body, by: Agent = ANN) -> str:

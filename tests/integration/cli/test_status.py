@@ -236,7 +236,7 @@ def test_quarantined_entries_and_missing_daemon_are_shown(workspace: Workspace) 
     assert "no node runs" in text
 
 
-# --- --- last sync with each remote ----------------------------------------------------------------
+# --- last sync with each remote ----------------------------------------------------------------
 
 
 def make_remote_status(at_ms: int, error: str | None = None) -> dict[str, RemoteStatus]:

@@ -32,7 +32,7 @@ def task_store(workspace: Workspace) -> Workspace:
     return workspace
 
 
-# --- --- task lifecycle ----------------------------------------------------------------------------
+# --- task lifecycle ----------------------------------------------------------------------------
 
 
 def test_task_lifecycle_from_add_to_done(task_store: Workspace) -> None:
@@ -138,7 +138,7 @@ def test_edited_title_is_shown_everywhere(task_store: Workspace) -> None:
     assert task_store.json("show", task)["prompt"] == "do it well"
 
 
-# --- --- concurrent edits ----------------------------------------------------------------------------
+# --- concurrent edits ----------------------------------------------------------------------------
 
 
 def test_concurrent_edits_in_one_store_conflict_until_superseded(task_store: Workspace) -> None:
@@ -255,7 +255,7 @@ def test_assignee_and_review_flag_are_shown_and_editable(
         )
 
 
-# --- --- dependencies --------------------------------------------------------------------------------
+# --- dependencies --------------------------------------------------------------------------------
 
 
 def test_dependency_cycle_is_shown_and_never_ready(task_store: Workspace) -> None:
@@ -308,7 +308,7 @@ def test_the_most_urgent_comes_first_then_the_oldest(task_store: Workspace) -> N
     assert list_ready_titles(task_store, "--limit", "2") == ["a", "b"]
 
 
-# --- --- similar tasks -------------------------------------------------------------------------------
+# --- similar tasks -------------------------------------------------------------------------------
 
 
 def test_similar_open_tasks_are_pointed_out(task_store: Workspace) -> None:

@@ -38,7 +38,7 @@ def create_task_with_candidate(near: LocalServer) -> dict[str, str]:
     return {"task": task, "candidate": published["candidate"]["id"]}
 
 
-# --- --- identity --------------------------------------------------------------------------------
+# --- identity --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_every_tool_accepts_as(local_server: LocalServer, tool: Tool) -> None:
     assert "`as`" not in result.text
 
 
-# --- --- next steps ------------------------------------------------------------------------------
+# --- next steps ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -153,7 +153,7 @@ def _strip_expiry(fields: dict[str, object]) -> dict[str, object]:
     return {name: value for name, value in fields.items() if name != "until"}
 
 
-# --- --- blind review ----------------------------------------------------------------------------
+# --- blind review ----------------------------------------------------------------------------
 
 
 def test_output_before_voting_does_not_identify_agents(local_server: LocalServer) -> None:
@@ -299,7 +299,7 @@ def test_publish_captures_the_working_tree(local_server: LocalServer) -> None:
     assert local_server.field.git("status", "--porcelain") == " M calc.py"
 
 
-# --- --- invisible characters ----------------------------------------------------------------------
+# --- invisible characters ----------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("hidden", ["\U000e0041\U000e0042", "\u200b", "\u202e", "\ufe0f", "\u2064"])

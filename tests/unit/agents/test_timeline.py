@@ -165,7 +165,7 @@ def test_counts_for_other_test_sets_are_ignored() -> None:
     assert silent.tests is None
 
 
-# --- --- The event log -------------------------------------------------------------------------------
+# --- The event log -------------------------------------------------------------------------------
 
 
 def test_events_are_logged_with_timestamps(space: LocalSpace) -> None:

@@ -81,7 +81,7 @@ def test_unknown_events_do_not_stop_the_reader(client: str, event: object) -> No
     assert render(client, log)[-1] == ("prints", "hello")
 
 
-# --- --- Pagination ----------------------------------------------------------------------------------
+# --- Pagination ----------------------------------------------------------------------------------
 
 LONG: list[RawPassage] = [("prints", f"line {n} {'x' * 90}") for n in range(1, 2001)]
 

@@ -138,7 +138,7 @@ def test_spaces_are_isolated(workspace: Workspace) -> None:
     ]
 
 
-# --- --- idempotent writes -----------------------------------------------------------------------
+# --- idempotent writes -----------------------------------------------------------------------
 
 
 def create_task_with_candidates(field: Workspace) -> dict[str, str]:
@@ -278,7 +278,7 @@ def test_concurrent_votes_are_all_recorded(workspace: Workspace) -> None:
     assert workspace.json("verify")["verified"] is True
 
 
-# --- --- repository layouts -----------------------------------------------------------------------
+# --- repository layouts -----------------------------------------------------------------------
 
 
 def test_a_repository_without_commits(workspace: Workspace) -> None:

@@ -280,7 +280,7 @@ def test_arbitrary_content_never_raises(data: bytes) -> None:
         find_expected_values(path, b"def test_a():\n    " + data)
 
 
-# --- --- test scripts --------------------------------------------------------------------------------
+# --- test scripts --------------------------------------------------------------------------------
 
 PYTHON_SCRIPTS = {
     "import calc\n\nassert calc.one() == 1\n": "assert calc.one() == 2",

@@ -262,7 +262,7 @@ def diagnose_free_space(free: int, disk: str) -> Diagnoses:
         yield make_warning("disk", message, "Free some space soon.")
 
 
-# --- --- store ---------------------------------------------------------------------------------------
+# --- store ---------------------------------------------------------------------------------------
 # Checks of the store: its settings, journal, key and view.
 
 
@@ -406,7 +406,7 @@ def check_view(device: DeviceState) -> Diagnoses:
             yield make_note("aside", message, hint)
 
 
-# --- --- logs ----------------------------------------------------------------------------------------
+# --- logs ----------------------------------------------------------------------------------------
 # Checks of the logs: uncommitted entries, refs, objects and clocks.
 
 EXCLUDE_WAGGLE_REFSPEC = "^refs/waggle*"
@@ -557,7 +557,7 @@ def check_clock(device: DeviceState) -> Diagnoses:
         )
 
 
-# --- --- leftovers -----------------------------------------------------------------------------------
+# --- leftovers -----------------------------------------------------------------------------------
 # Checks for stale locks, temporary files and worktrees.
 
 STALE_LOCK_AGE_MS = 60_000

@@ -369,7 +369,7 @@ def approve(
     return Approved(request=matches[0].id, allowed=not refuse)
 
 
-# --- --- ledger --------------------------------------------------------------------------------------
+# --- ledger --------------------------------------------------------------------------------------
 
 
 class LedgerAt(Model, frozen=True, kw_only=True):

@@ -28,7 +28,7 @@ from waggle.utils.ids import normalize_id_prefix
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, sanitize_line, shorten_id
 
-# --- --- result types --------------------------------------------------------------------------------
+# --- result types --------------------------------------------------------------------------------
 # Result types for facts, their text output, and the command that resolves a conflict.
 
 SEEN_ID_CHARS = 12

@@ -230,7 +230,7 @@ def digest(context: Context) -> Digest:
     )
 
 
-# --- --- quarantined entries: possible secrets that wait for the operator ----------------------------
+# --- quarantined entries: possible secrets that wait for the operator ----------------------------
 
 
 class HeldShape(Model, frozen=True, kw_only=True):

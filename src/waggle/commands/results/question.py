@@ -207,7 +207,7 @@ def _load_last_question(context: Context, task: Task) -> OpenQuestion:
     return pending
 
 
-# --- --- answering -----------------------------------------------------------------------------------
+# --- answering -----------------------------------------------------------------------------------
 
 
 def _ask_user(context: Context, task: Task, pending: OpenQuestion) -> QuestionShape:
@@ -315,7 +315,7 @@ def _record_answer(
     context.space.commit_journal()
 
 
-# --- --- output --------------------------------------------------------------------------------------
+# --- output --------------------------------------------------------------------------------------
 
 
 def _get_author_name(context: Context, candidate: str) -> str:

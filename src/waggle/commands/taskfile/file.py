@@ -165,7 +165,7 @@ def build_foreign_file_error(path: str) -> WaggleError:
     )
 
 
-# --- --- files rendered by another clone -------------------------------------------------------------
+# --- files rendered by another clone -------------------------------------------------------------
 
 
 def _reconstruct_snapshot(

@@ -24,7 +24,7 @@ from waggle.utils.files import translate_write_errors
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, sanitize_line
 
-# --- --- FACTS.md and MEMBERS.md ---------------------------------------------------------------------
+# --- FACTS.md and MEMBERS.md ---------------------------------------------------------------------
 # These files list the facts, with conflicts marked, and the members.
 
 FACTS_HINT = "do not edit: add facts with `waggle fact add ENTITY ATTRIBUTE VALUE`"

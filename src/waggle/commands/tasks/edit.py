@@ -242,7 +242,7 @@ def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
     )
 
 
-# --- --- edits, which supersede only what their author saw -------------------------------------------
+# --- edits, which supersede only what their author saw -------------------------------------------
 
 SupersedesOpt = Annotated[
     tuple[str, ...],

@@ -111,7 +111,7 @@ def _iterate_setup_py_requirements(text: str) -> Iterator[str]:
             )
 
 
-# --- --- setup -------------------------------------------------------------------------------------
+# --- setup -------------------------------------------------------------------------------------
 
 
 def build_setup_commands(project: Project, command: str, *extra_packages: str) -> tuple[str, str]:

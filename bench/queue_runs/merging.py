@@ -60,8 +60,10 @@ def create_repository(directory: Path, sizes: Sizes) -> tuple[str, list[str]]:
 
     def commit(name: str, before: str, files: dict[str, str]) -> str:
         rows = [
-            f"commit refs/heads/{name}\nauthor {_IDENTITY}\ncommitter {_IDENTITY}\ndata 1\nx\n"
-            f"{before}"
+            (
+                f"commit refs/heads/{name}\nauthor {_IDENTITY}\ncommitter {_IDENTITY}\ndata 1\nx\n"
+                f"{before}"
+            )
         ]
         for path, text in files.items():
             rows.append(f"M 100644 inline {path}\ndata {len(text)}\n{text}\n")

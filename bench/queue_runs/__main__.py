@@ -6,17 +6,18 @@ python -m bench queue [--tasks 18] [--results 512] [--merges 64] [--sigbound PRO
 from __future__ import annotations
 
 import argparse
+import os
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from bench.pages import write_section
-from bench.queue.devices import AGENT_S, Devices, Outcome
-from bench.queue.merging import Sizes, measure_merge_methods
+from bench.pages import get_page, write_results
+from bench.queue_runs.devices import AGENT_S, Devices, Outcome
+from bench.queue_runs.merging import Sizes, measure_merge_methods
 from bench.speed.timing import report_progress
 
-PAGE = Path(__file__).parents[2] / "docs" / "NIGHT.md"
+PAGE = get_page("queue")
 FLEETS = ((1, 1), (1, 3), (1, 9), (3, 1), (3, 3))
 """The number of devices, and of concurrent agents on each."""
 DEPENDENT_TASKS = 10
@@ -121,20 +122,20 @@ def main() -> None:
     )
     options = parser.parse_args()
     sizes = Sizes(results=options.results)
-    with tempfile.TemporaryDirectory(prefix="waggle-night-") as name:
+    with tempfile.TemporaryDirectory(prefix="waggle-queue-") as name:
         directory = Path(name)
         table = "\n".join(measure_throughput(directory / "work", options.tasks))
         parts = [
-            *measure_merging(directory / "laying", sizes, options.merges, options.sigbound),
+            *measure_merging(directory / "merging", sizes, options.merges, options.sigbound),
             *measure_rejection(directory / "rejecting"),
             *measure_restart(directory / "killed"),
         ]
     text = (
-        f"Measured with `python -m bench queue` on 2 cores. Scripted agents take {AGENT_S:g} s "
+        f"Measured on {os.cpu_count()} cores. Scripted agents take {AGENT_S:g} s "
         f"for each of {options.tasks} tasks, all of which add a line to one list.\n\n{table}\n\n"
         + "\n".join(f"- {part}" for part in parts)
     )
-    write_section(PAGE, "figures", f"## Results\n\n{text}")
+    write_results(PAGE, text)
 
 
 if __name__ == "__main__":
