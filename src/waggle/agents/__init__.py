@@ -1,9 +1,13 @@
 """Running coding agents: races, single attempts, and turning their work into candidates.
 
 race                 runs several agents on one task
+orchestration        runs a race from synchronous code, until it ends or is stopped
+race_status          which races are running, interrupted or unfinished
+hidden_tests         tests that agents cannot see
 run_planning         plans the runs of a race
 stop_requests        requests from other processes to stop a race or a run
 attempt              runs one agent
+conversation         resumes its conversation and follows its output
 launcher             builds an agent's command line and environment
 instructions         the instructions that clients get after the task
 prompts              stores prompts of any length
@@ -15,6 +19,9 @@ acp_client           the program that drives an ACP agent
 acp_events           parses that program's output
 call_function        runs a Python function as an agent
 transcript_parser    parses a client's output
+client_events        the JSON events of each known client
+client_errors        classifies a client's errors
+session_files        what a client writes only to its home directory
 transcript_render    formats a transcript for people
 self_reported_tests  test counts as an agent reports them
 final_message        collects an agent's final message

@@ -13,7 +13,7 @@ from waggle.utils.process import STOPS_CHILDREN_ENV
 
 PREFIX = "acp:"
 """The prefix that marks a command as an ACP agent."""
-_ACP_CLIENT_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "acp_client.py")
+_ACP_CLIENT_DIR = os.path.join(os.path.dirname(os.path.abspath(__file__)), "acp_client")
 _PACKAGE_RUNNERS = frozenset({"npx", "uvx", "bunx"})
 _CLIENT_BY_ADAPTER = {
     "claude-agent-acp": "claude",
@@ -90,7 +90,7 @@ def build_acp_command(
 
     `allowed_commands` may run even without a sandbox. `session` is a conversation to resume.
     """
-    client_argv = [os.path.realpath(sys.executable), "-I", "-S", _ACP_CLIENT_SCRIPT]
+    client_argv = [os.path.realpath(sys.executable), "-I", "-S", _ACP_CLIENT_DIR]
     client_argv += (
         ["--free"] if sandboxed else [f"--allow={command}" for command in allowed_commands]
     )
@@ -99,6 +99,6 @@ def build_acp_command(
 
 
 def build_acp_env(client: str | None) -> Mapping[str, str]:
-    """Return the extra environment variables that `acp_client.py` and its agent need."""
+    """Return the extra environment variables that `acp_client` and its agent need."""
     trust_env = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if client == "gemini" else {}
     return {STOPS_CHILDREN_ENV: "1", **trust_env}

@@ -1,4 +1,4 @@
-"""Parser for the events that `acp_client.py` prints."""
+"""Parser for the events that `acp_client` prints."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from waggle.agents.transcript_parser import Event, TranscriptReader
+    from waggle.agents.client_events import Event
+    from waggle.agents.transcript_parser import TranscriptReader
 
 _TOOL_BY_KIND: Mapping[str, str] = {
     "read": "read",

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import glob
-import math
 import os
 from collections.abc import Callable, Iterable
-from datetime import datetime
 from typing import Protocol
 
 import msgspec
@@ -16,12 +13,13 @@ from msgspec import Struct
 
 from waggle.agents import clients, final_message, reports, sessions, uncaptured_files
 from waggle.agents.checkpointer import Checkpointer, NotSavedError
+from waggle.agents.conversation import Conversation
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
 from waggle.agents.launcher import build_start, build_variables
 from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
-from waggle.agents.self_reported_tests import TestCountReader
+from waggle.agents.session_files import supplement_summary
 from waggle.agents.sessions import EarlierWork, get_session_dir, subtract_billed
 from waggle.agents.submission import (
     DeliveryResult,
@@ -30,18 +28,16 @@ from waggle.agents.submission import (
     describe_unfinished,
     format_exit_status,
 )
-from waggle.agents.transcript_parser import TranscriptSummary, supplement_summary
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
-from waggle.sandbox import capped_log, process
+from waggle.sandbox import process
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.process import ProcessEnd
 from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
-from waggle.state.runs import EndStatus as Status
-from waggle.state.runs import Run, RunEnd
+from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
 from waggle.testrunner.checkout import count_removed_tests
 from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
@@ -55,10 +51,6 @@ CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
 AGENT_TIMEOUT_S = 3600.0
 """The default time limit for an agent."""
-SILENCE_TIMEOUT_S = 300.0
-"""How long a client may wait for its model's first response."""
-OUTPUT_POLL_S = 0.25
-"""How often an agent's output is read."""
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
@@ -144,7 +136,7 @@ class AttemptRunner:
         self.pid_file = os.path.join(log_dir, f"{run.label}.process")
         self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
         self.command = clients.resolve_logged_spec(run.command)
-        self.reader = self._create_reader(TranscriptSummary())
+        self.conversation = Conversation(space, self.command.output_format, self.log_path, earlier)
         sandbox = race_context.test_env.sandbox
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
@@ -158,24 +150,9 @@ class AttemptRunner:
         self._shared_file_edits: agent_edits.FileEdits = {}
         """The agent's edits to its copies of shared files."""
         self._process: asyncio.subprocess.Process | None = None
-        self._session_id: str | None = None
-        """The conversation that the client was asked to resume."""
-        self._tokens_at_start: int | None = None
-        """The tokens that this conversation had used when the client started."""
-        self._billed = TranscriptSummary()
-        """The part of the reader's totals that earlier runs of the conversation recorded."""
         self._question = ""
 
-    def _create_reader(self, before: TranscriptSummary) -> TestCountReader:
-        repo_root = self.space.repository.work_tree or ""
-        return TestCountReader(
-            self.command.output_format, self._get_local_time, directory=repo_root, before=before
-        )
-
-    def _get_local_time(self) -> datetime:
-        return datetime.fromtimestamp(self.space.runtime.now_ms() / 1000).astimezone()
-
-    # --- --- Preparation ----------------------------------------------------------------------- -
+    # --- Preparation ----------------------------------------------------------------------- -
 
     async def prepare_worktree(self) -> Worktree:
         """Return the run's existing worktree, or create one from the last checkpoint."""
@@ -207,7 +184,7 @@ class AttemptRunner:
             agent_edits.merge_edits_into_run(self.space, tree, self.earlier.candidate)
         return tree
 
-    # --- --- Running the agent ----------------------------------------------------------------- -
+    # --- Running the agent ----------------------------------------------------------------- -
 
     async def stop(self) -> None:
         """Stop the agent permanently, unless it has exited. Its work so far is its candidate."""
@@ -226,7 +203,7 @@ class AttemptRunner:
             else:  # the race was killed after the agent exited and before that was logged
                 await self.checkpointer.save_final(tree)
                 if process_end is not None:
-                    self.reader = await asyncio.to_thread(self._replay_log)
+                    self.conversation.reader = await asyncio.to_thread(self.conversation.replay_log)
                 process_end = process_end or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
         except NotSavedError:  # keep the directory so that a resumed race can try again
             uncaptured_files.mark_unsaved(self.directory)
@@ -256,7 +233,8 @@ class AttemptRunner:
     async def _run_agent(self, tree: Worktree) -> ProcessEnd:
         """Run the agent, and start over if its client cannot resume the conversation."""
         process_end = await self._run_client(tree, restart=False)
-        if self._session_id and self._failed_before_first_reply(process_end):
+        has_failed = process_end.exit and not (self.is_stopped or process_end.timed_out)
+        if has_failed and self.conversation.is_lost():
             self._emit(
                 "warning",
                 message="the client could not resume the conversation; starting a new one",
@@ -264,14 +242,6 @@ class AttemptRunner:
             process.remove_pid_file(self.outcome_path)
             process_end = await self._run_client(tree, restart=True)
         return process_end
-
-    def _failed_before_first_reply(self, process_end: ProcessEnd) -> bool:
-        """Return whether the client failed for an unknown reason before it reached its model."""
-        summary = self.reader.summary
-        has_known_cause = summary.error is not None and summary.error.kind != "failed"
-        is_ended = self.is_stopped or process_end.timed_out or not process_end.exit
-        has_worked = self.reader.has_model_replied or summary.tokens != self._tokens_at_start
-        return not (has_worked or has_known_cause or is_ended)
 
     async def _run_client(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
         start, stdin = await asyncio.to_thread(self._prepare_launch, tree, restart=restart)
@@ -292,7 +262,9 @@ class AttemptRunner:
         checkpoint_task = asyncio.create_task(
             self.checkpointer.save_periodically(tree, exited, self.options.checkpoint_s)
         )
-        output_task = asyncio.create_task(self._follow_output(offset, exited, agent_process))
+        output_task = asyncio.create_task(
+            self.conversation.follow_output(offset, exited, agent_process, self._emit_activity)
+        )
         try:
             outcome = await process.wait_for_process(
                 agent_process, self.options.timeout_s, self.pid_file, self.log_path
@@ -307,8 +279,10 @@ class AttemptRunner:
 
     def _prepare_launch(self, tree: Worktree, *, restart: bool) -> tuple[ProgramStart, bytes]:
         """Return how to start the client in `tree`, and its standard input."""
-        prompt = self._prepare_conversation(tree, restart=restart)
         test_env = self.race_context.test_env
+        prompt = self.conversation.prepare(
+            tree, self.prompt, restart=restart, own_home=test_env.sandbox.is_confined
+        )
         home = test_env.sandbox.get_home_dir(tree)
         return build_start(
             test_env,
@@ -317,83 +291,18 @@ class AttemptRunner:
             self.command,
             self.task,
             prompt=prompt,
-            session=self._session_id,
+            session=self.conversation.session_id,
             variables=build_variables(self.space.name, self.run, self.by, self.prompt, home),
             broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
         )
 
-    def _prepare_conversation(self, tree: Worktree, *, restart: bool) -> str:
-        """Find the conversation to resume, if there is one, and return the prompt to send."""
-        before = TranscriptSummary() if restart else self._replay_log().summary
-        self._session_id, earlier = before.session, self.earlier
-        if restart:
-            self._billed = before
-        elif earlier is not None and self._session_id is None:
-            self._session_id = earlier.restore_conversation(
-                tree, own_home=self.race_context.test_env.sandbox.is_confined
-            )
-            if self._session_id:
-                before = self._billed = earlier.billed
-        self.reader, self._tokens_at_start = self._create_reader(before), before.tokens
-        return earlier.message if earlier is not None and self._session_id else self.prompt
-
-    def _replay_log(self) -> TestCountReader:
-        """Return a reader that has read what this run printed before it was paused or killed."""
-        reader = self._create_reader(TranscriptSummary())
-        if os.path.exists(self.log_path):
-            capped_log.truncate_middle(
-                self.log_path
-            )  # the log of a killed race may not have been truncated yet
-            reader.replay_log(self.log_path)
-        if self.earlier and self.earlier.session and reader.summary.session == self.earlier.session:
-            self._billed = self.earlier.billed
-            reader = self._create_reader(self._billed)
-            reader.replay_log(self.log_path)
-        return reader
-
-    async def _follow_output(
-        self, offset: int, exited: asyncio.Event, agent_process: asyncio.subprocess.Process
-    ) -> None:
-        """Read the client's output while it runs, and emit its current activity.
-
-        A client that gets no response from its model, or only errors, would retry until its time
-        limit, so it is stopped.
-        """
-        last_activity, clock = None, asyncio.get_running_loop().time
-        deadline = clock() + SILENCE_TIMEOUT_S if self.command.output_format else math.inf
-        with open(self.log_path, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
-            file.seek(offset)
-            while True:
-                has_exited = exited.is_set()  # check first, so that the last output is still read
-                # Use a thread: the event loop must enforce time limits however much agents print.
-                activity = await asyncio.to_thread(self.reader.read_new_output, file)
-                if activity and self.command.output_format:
-                    is_retrying = self.reader.summary.error is not None
-                    deadline = (
-                        min(deadline, clock() + SILENCE_TIMEOUT_S) if is_retrying else math.inf
-                    )
-                if activity and activity != last_activity:
-                    last_activity = activity
-                    passed, total = self.reader.pass_count or (None, None)
-                    fails = total - passed if total is not None and passed is not None else None
-                    self._emit("doing", message=activity, tests=total, fails=fails)
-                if has_exited:
-                    return
-                if clock() > deadline:
-                    if self.reader.summary.error is None:
-                        message = f"no response from the model for {SILENCE_TIMEOUT_S:g} s"
-                        self.reader.record_error(message, "silent")
-                    await process.stop_process(agent_process)
-                with contextlib.suppress(TimeoutError):  # time to read again
-                    await asyncio.wait_for(exited.wait(), OUTPUT_POLL_S)
-
-    # --- --- Finishing the run ----------------------------------------------------------------- -
+    # --- Finishing the run ----------------------------------------------------------------- -
 
     async def _conclude(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = supplement_summary(
-            self.reader.finish(process_end.exit), self.command.client, tree.home
+            self.conversation.reader.finish(process_end.exit), self.command.client, tree.home
         )
-        self.reader.summary = summary
+        self.conversation.reader.summary = summary
         full_commit = self.checkpointer.commit
         await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
         if (
@@ -405,7 +314,7 @@ class AttemptRunner:
             self._record_run_end("paused", process_end, summary.error.message)
             return
         crashed = process_end.exit != 0 and not process_end.timed_out
-        status: Status = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
+        status: EndStatus = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
         status = "stopped" if self.is_stopped else status
         report = self._read_report(tree)
         if question := await asyncio.to_thread(self._find_question, report, status, full_commit):
@@ -414,7 +323,7 @@ class AttemptRunner:
             message_suffix = (
                 f"; last message: {summary.last_message}" if summary.last_message else ""
             )
-            empty_status: Status = "empty" if status == "done" else status
+            empty_status: EndStatus = "empty" if status == "done" else status
             uncaptured_suffix = (
                 " that a candidate can include; its directory is kept because it has "
                 f"{'; '.join(self.uncaptured)}"
@@ -433,10 +342,10 @@ class AttemptRunner:
         )
 
     async def _submit(
-        self, full_commit: str, claims: Claims, status: Status, process_end: ProcessEnd
+        self, full_commit: str, claims: Claims, status: EndStatus, process_end: ProcessEnd
     ) -> None:
         """Publish `full_commit` without its oversized files, and finish the run."""
-        summary = self.reader.summary
+        summary = self.conversation.reader.summary
         commit, oversized = await asyncio.to_thread(self._drop_oversized_files, full_commit)
         flags = await asyncio.to_thread(self._build_warning_flags, process_end, commit)
         if oversized:
@@ -583,12 +492,12 @@ class AttemptRunner:
             return AgentReport()
 
     def _read_final_message(self) -> str:
-        message = self.reader.final_message.text
+        message = self.conversation.reader.final_message.text
         if self.command.output_format is None:
             return final_message.drop_echoed_lines(message, self.prompt)
         return message
 
-    def _find_question(self, report: AgentReport, status: Status, commit: str | None) -> str:
+    def _find_question(self, report: AgentReport, status: EndStatus, commit: str | None) -> str:
         """Return what the agent asked before it ended with `status` and `commit`, or ""."""
         if status == "stopped":
             return ""
@@ -612,17 +521,19 @@ class AttemptRunner:
             self._emit(
                 "warning", message="dropped the commit message because it may contain a secret"
             )
-        tokens = subtract_billed(self.reader.summary.tokens, self._billed.tokens)
+        tokens = subtract_billed(
+            self.conversation.reader.summary.tokens, self.conversation.billed.tokens
+        )
         return reports.build_claims(report, tokens, message or None)
 
     def _record_run_end(
         self,
-        status: Status,
+        status: EndStatus,
         process_end: ProcessEnd | None,
         note: str,
         candidate: str | None = None,
     ) -> None:
-        summary = self.reader.summary
+        summary = self.conversation.reader.summary
         if self._question:
             question_note = reports.format_question_note(self.task.id, self._question)
             note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
@@ -635,8 +546,10 @@ class AttemptRunner:
             candidate=candidate,
             note=clients.abbreviate_home(note)[:2000],
             until=summary.error.until_ms if summary.error else None,
-            tokens=subtract_billed(summary.tokens, self._billed.tokens),
-            cost_microusd=subtract_billed(summary.cost_microusd, self._billed.cost_microusd),
+            tokens=subtract_billed(summary.tokens, self.conversation.billed.tokens),
+            cost_microusd=subtract_billed(
+                summary.cost_microusd, self.conversation.billed.cost_microusd
+            ),
             model=summary.model,
             session=summary.session,
         )
@@ -651,6 +564,11 @@ class AttemptRunner:
             question=self._question or None,
             log=self.log_path,
         )
+
+    def _emit_activity(self, activity: str) -> None:
+        passed, total = self.conversation.reader.pass_count or (None, None)
+        fails = total - passed if total is not None and passed is not None else None
+        self._emit("doing", message=activity, tests=total, fails=fails)
 
     def _emit_checkpoint(self, n: int, size: int) -> None:
         self._emit("checkpoint", n=n, size=size)

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from waggle.agents import uncaptured_files
-from waggle.agents.race import lock_race
+from waggle.agents.race_status import lock_race
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_latest_checkpoints, list_runs

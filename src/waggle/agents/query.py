@@ -13,7 +13,8 @@ from msgspec import Struct
 from waggle.agents import clients
 from waggle.agents.credentials import LoginManager, drop_location_overrides
 from waggle.agents.launcher import find_paths_in_argv
-from waggle.agents.transcript_parser import TranscriptReader, TranscriptSummary, supplement_summary
+from waggle.agents.session_files import supplement_summary
+from waggle.agents.transcript_parser import TranscriptReader, TranscriptSummary
 from waggle.sandbox import process
 from waggle.sandbox.process import ProcessEnd
 from waggle.state.query_costs import AskEnd

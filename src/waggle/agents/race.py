@@ -11,44 +11,40 @@ import asyncio
 import contextlib
 import functools
 import os
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Any
 
 import msgspec
-from msgspec import Struct
 
 from waggle.agents import feedback, stop_requests, uncaptured_files
 from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
+from waggle.agents.hidden_tests import HiddenTests
+from waggle.agents.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
 from waggle.agents.submission import Publish
 from waggle.agents.task_verdicts import ENVIRONMENTS_DIR, HIDDEN_TESTS_FAIL, TaskJudge
 from waggle.errors import WaggleError
-from waggle.ranking import candidates, checks
-from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
+from waggle.ranking import candidates
 from waggle.sandbox import process
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_planned_tasks, list_runs
-from waggle.state.tasks import Task, is_removed, list_tasks_by_id, read_work_paths
+from waggle.state.runs import Run, list_runs
+from waggle.state.tasks import Task, read_work_paths
 from waggle.testrunner import baselines, differential, recording, runner
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.final_checks import BroughtTest, FinalChecks
 from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.recording import CHECKER
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
-from waggle.utils.sqlite import hold_lock
-from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.utils.text import format_truncated_list
 from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
 RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[runner.TestRun]]]
 """A function that runs tests, either as the baseline or for comparison with it."""
-IN_PROGRESS_MARKER = "under-way"
-"""A file that exists until a race completes, so that a killed race can be found and resumed."""
 
 
 class Failure(Model, frozen=True, kw_only=True):
@@ -67,16 +63,6 @@ class Failure(Model, frozen=True, kw_only=True):
 
     The baseline may not have revealed this, if the command exited before it needed that dependency.
     """
-
-
-class HiddenTests(Struct, frozen=True, kw_only=True):
-    """Tests that agents cannot see. The log records only their counts."""
-
-    tests: tuple[str, ...]
-    directory: str
-    """The directory that contains them, which is hidden from agents."""
-    test_env: TestEnvironment
-    """A test environment in which that directory is visible."""
 
 
 class Race:
@@ -141,9 +127,8 @@ class Race:
             marker_path = self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER)
             was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
             await asyncio.to_thread(write_private_file, marker_path, "")
-            stop_requests.take_requests(
-                self.space, self.task.id
-            )  # discard requests meant for an earlier race
+            # Discard requests that were meant for an earlier race.
+            stop_requests.take_requests(self.space, self.task.id)
             request_task = asyncio.create_task(self._handle_requests(asyncio.current_task()))
             try:
                 before = await self._snapshot_repository()
@@ -193,7 +178,7 @@ class Race:
         except (WaggleError, OSError):  # the repository changed during the scan
             return None
 
-    # --- --- Before any agent starts ----------------------------------------------------------- -
+    # --- Before any agent starts ----------------------------------------------------------- -
 
     async def _prepare_base_environment(self) -> TestEnvironment:
         """Return the base's environment, which agents get and most candidates are tested in."""
@@ -264,7 +249,7 @@ class Race:
                 "warning", message=f"no test covers {part}, so changes there are not verified"
             )
 
-    # --- --- Runs ------------------------------------------------------------------------------ -
+    # --- Runs ------------------------------------------------------------------------------ -
 
     def _schedule_run(self, run: Run) -> None:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
@@ -502,7 +487,7 @@ class Race:
         body = self.task.body
         if self.publish is not None or not body.tests:
             return
-        checks = FinalChecks(
+        final_checks = FinalChecks(
             space=self.space,
             task=self.task,
             test_env=self.test_env,
@@ -511,7 +496,7 @@ class Race:
             logs=self.log_dir,
             report_progress=lambda message: self._emit("finals", message=message),
         )
-        caught, self.distinguishing_tests = await checks.run()
+        caught, self.distinguishing_tests = await final_checks.run()
         for finding in caught:
             output = read_last_lines(finding.test_run.log)
             failure = Failure(
@@ -545,95 +530,3 @@ class Race:
         if run is not None:
             fields |= {"slot": run.slot, "agent": run.name}
         self.on_event(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
-
-
-@contextlib.contextmanager
-def lock_race(space: LocalSpace, task: str) -> Iterator[None]:
-    """Hold the lock of a task's race. Raise `busy` if another process holds it."""
-    with contextlib.ExitStack() as stack:
-        try:
-            stack.enter_context(hold_lock(space.store_dir, f"race-{task[:16]}", wait_ms=0))
-        except WaggleError as error:
-            if error.code != "busy":
-                raise
-            raise WaggleError(
-                "busy",
-                "this race is already running in another terminal or process",
-                "Its agents are still running, and nothing was started or stopped. Wait for it "
-                f"to finish; `waggle show {shorten_id(task)}` shows its progress.",
-            ) from error
-        yield
-
-
-def is_race_running(space: LocalSpace, task: str) -> bool:
-    """Return whether any process on this device is running the race for `task`."""
-    if not os.path.exists(space.get_run_path(task, IN_PROGRESS_MARKER)):
-        return False
-    try:
-        with lock_race(space, task):
-            return False
-    except WaggleError as error:
-        if error.code != "busy":
-            raise
-        return True
-
-
-def was_race_interrupted(space: LocalSpace, task: str) -> bool:
-    """Return whether a race on this device stopped before it completed and is not running."""
-    return os.path.exists(space.get_run_path(task, IN_PROGRESS_MARKER)) and not is_race_running(
-        space, task
-    )
-
-
-def list_running_races(space: LocalSpace) -> list[Task]:
-    """Return the tasks whose races are running on this device."""
-    db = space.refresh_view()
-    return [
-        task
-        for task in list_tasks_by_id(db, list_planned_tasks(db, space.replica))
-        if is_race_running(space, task.id)
-    ]
-
-
-def list_untested_candidates(
-    space: LocalSpace, task: Task, run: Run, hidden_count: int = 0
-) -> list[tuple[str, str]]:
-    """Return the (candidate, commit) pairs of `run` that lack one of the race's checks.
-
-    `hidden_count` is the number of checks in addition to the task's own tests.
-    """
-    db, checker = space.refresh_view(), f"{space.replica}/{CHECKER.name}"
-
-    def count_checks(candidate: str) -> int:
-        environments = checks.list_environments(db, candidate, checker)
-        return sum(entry not in {MUTATED_TESTS, PEER_TESTS} for entry in environments)
-
-    own_candidates = candidates.list_author_commits(db, task.id, f"{space.replica}/{run.name}")
-    return [
-        entry
-        for entry in own_candidates
-        if count_checks(entry[0]) < len(set(task.body.tests)) + hidden_count
-    ]
-
-
-def list_unfinished_races(space: LocalSpace) -> list[Task]:
-    """Return this replica's races that have an unfinished run or missing check, newest first.
-
-    Removed tasks are left out.
-    """
-    db, replica = space.refresh_view(), space.replica
-    raced = [
-        raced_task
-        for raced_task in list_tasks_by_id(db, list_planned_tasks(db, replica))
-        if not is_removed(db, raced_task, [replica])
-    ]
-    raced.sort(key=lambda raced_task: (-raced_task.at, raced_task.id))
-    return [
-        task
-        for task in raced
-        if os.path.exists(space.get_run_path(task.id, IN_PROGRESS_MARKER))
-        or any(
-            run.is_pending_in_race or list_untested_candidates(space, task, run)
-            for run in list_runs(db, task.id, replica)
-        )
-    ]

@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
 
 from waggle.agents import acp_events
-from waggle.agents.transcript_parser import Event, TranscriptReader, TranscriptSummary
+from waggle.agents.client_events import Event
+from waggle.agents.transcript_parser import TranscriptReader, TranscriptSummary
 
 SUMMARY_CHARS = 2000
 """Test runners print their summary last, so only this much of the end is searched."""
@@ -34,7 +35,7 @@ def parse_pass_count(text: str) -> tuple[int, int] | None:
     return counts
 
 
-class TestCountReader(TranscriptReader):
+class PassCountReader(TranscriptReader):
     """A transcript reader that also tracks how many tests pass."""
 
     def __init__(
@@ -43,9 +44,9 @@ class TestCountReader(TranscriptReader):
         now: Callable[[], datetime],
         *,
         directory: str = "",
-        before: TranscriptSummary | None = None,
+        previous: TranscriptSummary | None = None,
     ) -> None:
-        super().__init__(client, now, directory=directory, previous=before)
+        super().__init__(client, now, directory=directory, previous=previous)
         self.pass_count: tuple[int, int] | None = None
         """The most recently reported (passed, total) count."""
         parse_event, parse_tool_output = self._parse_event, _TOOL_OUTPUT_PARSERS.get(client or "")
@@ -73,7 +74,7 @@ class TestCountReader(TranscriptReader):
         return super()._parse_plain_text(text)
 
 
-# --- Tool output, by output format ---------------------------------------------------------------
+# --- Tool output, by output format -------------------------------------------------------------
 
 _TEXT_FIELDS = (
     "text",

@@ -12,8 +12,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
+from waggle.agents.client_errors import ClientErrorKind
 from waggle.agents.self_reported_tests import TestCountReader
-from waggle.agents.transcript_parser import ClientErrorKind, TranscriptReader
+from waggle.agents.transcript_parser import TranscriptReader
 from waggle.utils.model import Model
 
 PassageKind = Literal["says", "does", "gives", "trouble", "prints"]

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import race
+from waggle.agents import race_status
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.landing.land import next_
@@ -201,7 +201,7 @@ def _iter_task_states(
 
 
 def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
-    if race.was_race_interrupted(context.space, task):
+    if race_status.was_race_interrupted(context.space, task):
         return "waiting", "race stopped"
     return "running", format_writer(holder, context.space.replica)
 

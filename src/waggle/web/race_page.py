@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from waggle.agents import race, timeline
+from waggle.agents import race_status, timeline
 from waggle.agents.event_log import read_events
 from waggle.agents.timeline import RaceTimeline
 from waggle.commands.context import Context
@@ -44,9 +44,9 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
             "task": task,
             "running": running,
             "resumable": not running
-            and race.was_race_interrupted(context.space, task.id)
+            and race_status.was_race_interrupted(context.space, task.id)
             and any(run.is_pending for run in local_runs),
-            "stoppable": race.is_race_running(context.space, task.id),
+            "stoppable": race_status.is_race_running(context.space, task.id),
             "course": timeline,
             "numbers": values,
             "runs": {run.slot: run for run in local_runs},
@@ -83,7 +83,7 @@ def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str,
 
 def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, bool]:
     now_ms = context.runtime.now_ms()
-    running = race.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
+    running = race_status.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
         context, task, now_ms
     )
     baseline_results = [

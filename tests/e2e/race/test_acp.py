@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from tests.support.race.workspace import TEST, CommandOutcome, Workspace, wait_until
 
-AGENT = Path(__file__).parents[1] / "agents" / "acp_agent.py"
+AGENT = Path(__file__).parents[2] / "support" / "agents" / "acp_agent.py"
 
 
 def write_acp_agent(field: Workspace, scenario: str) -> str:

@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.self_reported_tests import TestCountReader
+from waggle.agents.client_errors import ClientFailure
+from waggle.agents.self_reported_tests import PassCountReader
+from waggle.agents.session_files import supplement_summary
 from waggle.agents.transcript_parser import (
     LINE_BYTES_MAX,
-    ClientFailure,
     TranscriptReader,
     TranscriptSummary,
-    supplement_summary,
 )
 
 RECORDED = Path(__file__).parent / "transcripts"
@@ -224,13 +224,13 @@ def test_no_output_breaks_the_reader(client: str | None, event: dict[str, object
 
 @pytest.mark.parametrize("client", ["claude", "codex", "gemini", "opencode", "qwen"])
 def test_pass_count_is_read_from_tool_output(client: str) -> None:
-    reader = TestCountReader(client, lambda: NOW)
+    reader = PassCountReader(client, lambda: NOW)
     log = (RECORDED / f"{client}-repair.jsonl").read_text()
     reader.feed(log.replace("passed", "= 3 failed, 41 passed in 2 s =").encode())
     assert reader.pass_count == (41, 44)
 
 
 def test_pass_count_is_read_from_earlier_plain_output() -> None:
-    reader = TestCountReader(None, lambda: NOW)
+    reader = PassCountReader(None, lambda: NOW)
     assert reader.feed(b"passing 3/4\nand on it goes\n") == "and on it goes"
     assert reader.pass_count == (3, 4)

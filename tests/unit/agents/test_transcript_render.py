@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.transcript_parser import _EVENT_PARSERS
+from waggle.agents.client_events import EVENT_PARSERS
 from waggle.agents.transcript_render import (
     TOOL_OUTPUT_LINES_MAX,
     Passage,
@@ -69,7 +69,7 @@ def test_plain_command_lines_are_unchanged() -> None:
     assert render(None, b"") == []
 
 
-@given(st.sampled_from(sorted(_EVENT_PARSERS)), st.recursive(
+@given(st.sampled_from(sorted(EVENT_PARSERS)), st.recursive(
     st.none() | st.integers() | st.text(max_size=5) | st.sampled_from(["tool_use", "user"]),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(
         st.sampled_from(["type", "message", "content", "item", "part", "state", "output", "data"]),

@@ -1,5 +1,12 @@
 """Commands that race agents on one task.
 
-`request` reads the options and creates the task. `broker_launcher` lets sandboxed agents reach
-waggle.
+race             the `race` command
+request          its options, and the task that they create
+launch           starts a race for `race`, `remark` and `answer`
+broker_launcher  lets sandboxed agents reach waggle
+output           the result of a race and its summary
+stop             the `stop` command
+transcript       the `transcript` command
+clean            the `clean` command
+demo             the `demo` command
 """

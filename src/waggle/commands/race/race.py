@@ -3,53 +3,46 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import shlex
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import TypeAlias
 
 import msgspec
 from msgspec import Struct
 
 from waggle.agents import acp, clients
-from waggle.agents import race as racing
-from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
-from waggle.agents.event_log import wrap_with_event_log
-from waggle.agents.events import Event
+from waggle.agents.orchestration import get_race_dir
 from waggle.agents.race import Race
-from waggle.agents.submission import Publish
-from waggle.commands import sandbox_options
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import operation
-from waggle.commands.race import request as entering
-from waggle.commands.race.broker_launcher import BrokerLauncher
+from waggle.commands.race.launch import build_race_environments, run_race
 from waggle.commands.race.output import MAX_RANKS_SHOWN, RaceResult, RunShape, format_race
-from waggle.commands.race.request import RaceRequest
+from waggle.commands.race.request import (
+    RaceRequest,
+    create_race,
+    merge_saved_request,
+    prepare_resume,
+    require_runnable_agent,
+    save_request,
+)
 from waggle.commands.results import choose, last_shown, lookup
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import format_verdict
-from waggle.sandbox.backend import describe_isolation
 from waggle.space import Draft
 from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
 from waggle.testrunner import baselines
 from waggle.testrunner.baselines import has_baseline
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.untested import describe_untested_parts
-from waggle.utils.process import get_termination_signals, schedule_on_signal
-from waggle.utils.text import shorten_id
 from waggle.workqueue import leaderboard
-from waggle.worktree import commits, run_dirs
+from waggle.worktree import run_dirs
 from waggle.worktree.diff import format_change_size
-
-RaceEnvironments: TypeAlias = tuple[TestEnvironment, racing.HiddenTests | None]
-"""The environment for agents and tests, and the hidden tests, if any."""
 
 
 class ClientShape(Struct, frozen=True, kw_only=True):
@@ -179,84 +172,27 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if request.list_agents:
         return _list_clients()
     if request.judge:
-        entering.require_runnable_agent(context, [request.judge])
+        require_runnable_agent(context, [request.judge])
     ensure_store(context)
-    current_request, resumed_task = (
-        request,
-        entering.prepare_resume(context, request) if request.resume else None,
-    )
+    is_new = not (request.resume or request.task or context.previous_write)
+    resumed_task = prepare_resume(context, request) if request.resume else None
     if resumed_task is not None:
-        request = entering.merge_saved_request(context, resumed_task, current_request)
+        request = merge_saved_request(context, resumed_task, request)
     environments = build_race_environments(context, request)
-    is_new = not (current_request.resume or current_request.task or context.previous_write)
-    task = resumed_task or entering.create_race(context, request)
-    entering.save_request(context, task, request)
+    task = resumed_task or create_race(context, request)
+    save_request(context, task, request)
     try:
         running_race, touched = run_race(context, task, request, environments)
     except WaggleError as error:
         if is_new and error.code != "interrupted":
-            _discard_unstarted_race(context, task, get_race_dir(context, task))
+            _discard_unstarted_race(
+                context, task, get_race_dir(context.worktrees_dir, context.space, task)
+            )
         raise
     questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
     running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
     result = _build_race_result(context, task, touched, running_race, questions)
     return _land_winner(context, task, result) if request.land else result
-
-
-def get_race_dir(context: Context, task: Task) -> str:
-    """Return the directory that holds the worktrees of a race's runs."""
-    return os.path.join(context.worktrees_dir, context.space.replica[:12], task.id[:16])
-
-
-def run_race(
-    context: Context,
-    task: Task,
-    request: RaceRequest,
-    environments: RaceEnvironments,
-    only: Collection[int] = (),
-    publish: Callable[[Run], Publish] | None = None,
-) -> tuple[Race, list[str]]:
-    """Run a race's unfinished runs, or `only` some; return it and the repository's changes.
-
-    `publish` is passed on to `Race`. Raises `interrupted` if the race is stopped.
-    """
-    test_env, hidden_tests = environments
-    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    all_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
-    planned = [item for item in all_runs if not only or item.slot in only]
-    options = RaceOptions(
-        directory=get_race_dir(context, task),
-        jobs=request.jobs or min(len(planned), 8) or 1,
-        checkpoint_s=request.checkpoint_every,
-        timeout_s=request.timeout or AGENT_TIMEOUT_S,
-        test_timeout_s=request.timeout or DEFAULT_TEST_TIMEOUT_S,
-        chain_bytes_max=request.max_size,
-        session=context.environ.get("WAGGLE_SESSION"),
-    )
-    if test_env.sandbox.kind != "box":
-        context.emit("warning", describe_isolation(test_env.sandbox), task.id)
-    context.emit_web_link(task.id)
-    context.on_event = wrap_with_event_log(context.space, context.on_event)
-    broker = BrokerLauncher(context, task.id)
-    running_race = Race(
-        context.space, task, options, test_env, broker, context.on_event, hidden_tests
-    )
-    running_race.only_slots, running_race.publish = only, publish
-    try:
-        for run in planned:
-            fields = {"slot": run.slot, "agent": run.name, "status": run.status}
-            context.on_event(Event(event="planned", task=task.id, **fields))  # type: ignore[arg-type]
-        return running_race, context.run_async(_run_until_signal(running_race))
-    except (KeyboardInterrupt, asyncio.CancelledError) as error:
-        context.space.commit_journal()
-        raise WaggleError(
-            "interrupted",
-            f"the race for task {shorten_id(task.id)} was stopped; the agents' work was saved",
-            f"Resume it with `waggle race --resume --task {shorten_id(task.id)}`, or inspect it "
-            f"with `waggle show {shorten_id(task.id)}`.",
-        ) from error
-    finally:
-        broker.close()
 
 
 def _land_winner(context: Context, task: Task, result: RaceResult) -> RaceResult:
@@ -304,62 +240,6 @@ def _ask_tiebreak_questions(
         message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
         context.emit("warning", message, task.id)
     return questions
-
-
-def build_race_environments(context: Context, request: RaceRequest) -> RaceEnvironments:
-    """Return the environment for agents and tests, and the hidden tests, if any."""
-    sandbox_settings = sandbox_options.SandboxOptions(
-        writable=request.writable,
-        readable=request.readable,
-        ports=request.port,
-        enabled=not request.no_box,
-    )
-    hidden_tests = _prepare_hidden_tests(context, request, sandbox_settings)
-    if hidden_tests:
-        sandbox_settings = msgspec.structs.replace(
-            sandbox_settings, hidden=(hidden_tests.directory,)
-        )
-    return sandbox_options.build_test_environment(context, sandbox_settings), hidden_tests
-
-
-def _prepare_hidden_tests(
-    context: Context, request: RaceRequest, sandbox_settings: sandbox_options.SandboxOptions
-) -> racing.HiddenTests | None:
-    """Return the hidden tests, if any; raise `usage` if agents could read them."""
-    if not request.exam:
-        if request.exam_files is None:
-            return None
-        raise WaggleError(
-            "usage",
-            "--exam-files requires a test command",
-            "Nothing was started. Add --exam CMD.",
-        )
-    files = os.path.realpath(os.path.join(context.cwd, request.exam_files or ""))
-    if request.exam_files is None or not os.path.isdir(files):
-        raise WaggleError(
-            "usage",
-            "--exam requires --exam-files DIR, the directory that holds the hidden tests",
-            "Nothing was started. Put the hidden tests in their own untracked directory.",
-        )
-    if commits.is_tracked_or_ignored(context.repository, files):
-        raise WaggleError(
-            "usage",
-            f"agents could read {request.exam_files}, because git tracks or ignores it",
-            "Nothing was started. Agents can read git history and ignored files, so move the "
-            "directory out of the repository.",
-        )
-    return racing.HiddenTests(
-        tests=request.exam,
-        directory=files,
-        test_env=sandbox_options.build_test_environment(context, sandbox_settings),
-    )
-
-
-async def _run_until_signal(running_race: Race) -> list[str]:
-    """Run a race. A termination signal or a closed terminal stops it like Ctrl-C."""
-    future = asyncio.ensure_future(running_race.run())
-    with schedule_on_signal(get_termination_signals(), future.cancel):
-        return await future
 
 
 def _list_clients() -> ClientList:

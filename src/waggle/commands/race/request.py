@@ -13,8 +13,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import clients, prompts, run_planning
-from waggle.agents import race as racing
+from waggle.agents import clients, prompts, race_status, run_planning
 from waggle.agents.attempt import CHAIN_BYTES_MAX
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
@@ -315,7 +314,7 @@ def prepare_resume(context: Context, request: RaceRequest) -> Task:
     if request.task:
         task = context.resolve_task(request.task)
     else:
-        unfinished_races = racing.list_unfinished_races(context.space)
+        unfinished_races = race_status.list_unfinished_races(context.space)
         if not unfinished_races and not request.agent:
             raise WaggleError(
                 "not_found",
@@ -327,7 +326,9 @@ def prepare_resume(context: Context, request: RaceRequest) -> Task:
     # A trusted device's task has local runs if one of its candidates was sent back to an agent.
     was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
     run_planning.require_raceable_task(context.space, task, allow_trusted=was_raced)
-    with racing.lock_race(context.space, task.id):  # Do not plan runs while the race is running.
+    with race_status.lock_race(
+        context.space, task.id
+    ):  # Do not plan runs while the race is running.
         return _race_existing_task(context, task, request)
 
 

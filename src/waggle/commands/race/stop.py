@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.agents import race, stop_requests
+from waggle.agents import race_status, stop_requests
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
@@ -74,7 +74,7 @@ def stop(
     This has the same effect as pressing Ctrl-C in the terminal or program that runs it.
     """
     race_task = context.resolve_task(task) if task else _find_running_race(context)
-    if not race.is_race_running(context.space, race_task.id):
+    if not race_status.is_race_running(context.space, race_task.id):
         raise _build_no_race_error(
             f"no race for task {shorten_id(race_task.id)} is running on this device"
         )
@@ -108,7 +108,7 @@ def _build_no_race_error(message: str) -> WaggleError:
 
 def _find_running_race(context: Context) -> Task:
     """Return the task of the race running on this device; raise `not_found`, `ambiguous`."""
-    running = race.list_running_races(context.space)
+    running = race_status.list_running_races(context.space)
     if not running:
         raise _build_no_race_error("no race is running on this device")
     if len(running) > 1:
@@ -141,7 +141,7 @@ async def _request_stop(context: Context, task: Task, slot: int) -> None:
         stop_requests.send_request(space, task.id, "stop", slot),
         loop.time() + RESPONSE_TIMEOUT_S,
     )
-    while race.is_race_running(space, task.id):
+    while race_status.is_race_running(space, task.id):
         if slot != stop_requests.ALL_RUNS:
             race_runs = list_runs(space.refresh_view(), task.id, space.replica)
             if not any(run.slot == slot and run.is_pending for run in race_runs):

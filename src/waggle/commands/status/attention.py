@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Literal
 
-from waggle.agents.race import is_race_running
+from waggle.agents.race_status import is_race_running
 from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents

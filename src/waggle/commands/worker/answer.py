@@ -7,13 +7,12 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents import clients, race, resume, run_planning
+from waggle.agents import clients, race_status, resume, run_planning
 from waggle.agents.attempt import build_agent_identity
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
 from waggle.commands.race import request as entering
-from waggle.commands.race.race import build_race_environments, run_race
-from waggle.commands.race.request import RaceRequest
+from waggle.commands.race.launch import run_race_slots
 from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
@@ -240,10 +239,7 @@ def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
         if run.is_pending_in_race and not _run_in_active_race(context, task, run.slot)
     ]
     if remaining:
-        request = entering.merge_saved_request(context, task, RaceRequest())
-        run_race(context, task, request, build_race_environments(context, request), remaining)[
-            0
-        ].remove_run_dirs()
+        run_race_slots(context, task, remaining)
 
 
 def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
@@ -255,7 +251,7 @@ def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
         run_single_attempt(context, task, remarks[0].candidate, run.slot)
     finally:
         (run,) = _list_runs(context, task, [run.slot])
-        if run.status is None and not race.is_race_running(
+        if run.status is None and not race_status.is_race_running(
             space, task.id
         ):  # nothing would resume it
             end = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")

@@ -10,12 +10,11 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents import clients, feedback, race, run_planning, stop_requests
+from waggle.agents import clients, feedback, race_status, run_planning, stop_requests
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.race import request as entering
-from waggle.commands.race.race import build_race_environments, run_race
-from waggle.commands.race.request import RaceRequest
+from waggle.commands.race.launch import run_race_slots
 from waggle.commands.results import lookup, output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
@@ -143,8 +142,10 @@ def remark(
     _require_trusted_author(context, origin.author)
     spec = _resolve_revising_agent(context, task, candidate_id, agent)
     comments = _build_review_comments(context, task, candidate_id, origin, text, at)
-    if origin.worked or not race.is_race_running(context.space, task.id):
-        with race.lock_race(context.space, task.id):  # ensures that none of these runs is active
+    if origin.worked or not race_status.is_race_running(context.space, task.id):
+        with race_status.lock_race(
+            context.space, task.id
+        ):  # ensures that none of these runs is active
             end_abandoned_runs(context, task)
     slot = _record_comments_and_run(
         context, comments, run_planning.plan_next_run(context.space, task.id, spec), origin
@@ -152,10 +153,7 @@ def remark(
     if origin.worked:
         run_single_attempt(context, task, candidate_id, slot)
     elif not _run_in_active_race(context, task, slot):
-        request = entering.merge_saved_request(context, task, RaceRequest())
-        run_race(context, task, request, build_race_environments(context, request), (slot,))[
-            0
-        ].remove_run_dirs()
+        run_race_slots(context, task, (slot,))
     return _describe_revision(context, task, candidate_id, slot)
 
 
@@ -283,7 +281,7 @@ def _record_comments_and_run(
 def _run_in_active_race(context: Context, task: Task, slot: int) -> bool:
     """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
     space = context.space
-    if not race.is_race_running(space, task.id):
+    if not race_status.is_race_running(space, task.id):
         return False
     stop_requests.send_request(space, task.id, "begin", slot)
     context.emit("going_on", "other agents are still running, so it joins their race", task.id)
@@ -307,9 +305,11 @@ async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
     """Return True once the run has ended and is tested, or False if the race ends first."""
     space = context.space
     while True:
-        is_over = not race.is_race_running(space, task.id)  # check first: it may end meanwhile
+        is_over = not race_status.is_race_running(
+            space, task.id
+        )  # check first: it may end meanwhile
         run = _get_run(context, task, slot)
-        if not run.is_pending and not race.list_untested_candidates(space, task, run):
+        if not run.is_pending and not race_status.list_untested_candidates(space, task, run):
             return True
         if is_over:
             return False

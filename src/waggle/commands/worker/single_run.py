@@ -6,11 +6,12 @@ import contextlib
 import os
 
 from waggle.agents.attempt import build_agent_identity
-from waggle.agents.race import IN_PROGRESS_MARKER
+from waggle.agents.orchestration import get_race_dir
+from waggle.agents.race_status import IN_PROGRESS_MARKER
 from waggle.agents.submission import Publish
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
-from waggle.commands.race.race import build_race_environments, get_race_dir, run_race
+from waggle.commands.race.launch import build_race_environments, run_race
 from waggle.commands.race.request import RaceRequest
 from waggle.commands.results.check import detect_test_commands
 from waggle.errors import WaggleError
@@ -92,7 +93,8 @@ def _prepare_queue_tests(
     settings = target.load_settings(context.repository.store_dir) or WorkSettings()
     onto = target.resolve_target(context.repository, settings.onto, context.environ).commit
     work_policy = policy.read_policy(context.repository, onto).policy
-    setup, directory = settings.setup or work_policy.setup, get_race_dir(context, task)
+    setup = settings.setup or work_policy.setup
+    directory = get_race_dir(context.worktrees_dir, context.space, task)
     commands = (
         settings.tests
         or tuple(map(context.make_command_portable, work_policy.tests))

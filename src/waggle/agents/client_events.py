@@ -1,0 +1,245 @@
+"""Parsers for the JSON events of each known client.
+
+The formats were recorded from the real programs; see the sample transcripts in the tests. Each
+parser updates the reader and returns the client's current activity, if the event reports one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from waggle.agents import acp_events
+from waggle.agents.client_errors import ClientErrorKind, classify_error
+
+if TYPE_CHECKING:
+    from waggle.agents.transcript_parser import TranscriptReader
+
+Event = Mapping[str, Any]
+
+
+def _sum_tokens(usage: Mapping[str, Any], *names: str) -> int:
+    return sum(int(usage.get(name) or 0) for name in names)
+
+
+def _dollars_to_microusd(dollars: float) -> int:
+    return round(dollars * 1_000_000)
+
+
+def _strip_error_brackets(message: str) -> str:
+    """Remove the brackets from an "[API Error: ...]" message of Gemini CLI or Qwen Code."""
+    return message.replace("]", "", 1)[1:] if message.startswith("[API Error") else message
+
+
+def _parse_claude_event(reader: TranscriptReader, event: Event) -> str | None:
+    """Parse a Claude Code event. Qwen Code and Cursor print a subset of the same format."""
+    kind = event["type"]
+    if event.get("session_id"):
+        reader.record_session_id(event["session_id"])
+    if kind == "system":
+        return _parse_claude_system_event(reader, event)
+    if kind == "rate_limit_event":
+        info = event["rate_limit_info"]
+        if info["status"] == "rejected" and info.get("resetsAt"):
+            reader.record_error("usage limit", "limit", int(info["resetsAt"]) * 1000)
+        return None
+    if kind == "assistant":
+        return _parse_claude_assistant_event(reader, event)
+    if kind == "tool_call" and event.get("subtype") == "started":  # cursor
+        ((tool, call),) = event["tool_call"].items()
+        return reader.record_tool_call(tool, call.get("args") or {})
+    if kind == "result":
+        _parse_claude_result_event(reader, event)
+    return None
+
+
+def _parse_claude_system_event(reader: TranscriptReader, event: Event) -> str | None:
+    if event.get("subtype") == "init":
+        reader.update_summary(model=event.get("model"))
+    if event.get("subtype") != "api_retry":
+        return None
+    status, error = event.get("error_status"), str(event["error"]).replace("_", " ")
+    reason = f"{error} ({status})" if status else "no response from the model"
+    attempts = f"{event['attempt']} of {event['max_retries']}"
+    return reader.record_error(f"{reason}, retrying ({attempts})", classify_error(reason) or "lost")
+
+
+def _parse_claude_assistant_event(reader: TranscriptReader, event: Event) -> str | None:
+    message = event["message"]
+    usage = message.get("usage") or {}
+    if message.get("id") and usage:
+        reader.record_step_usage(message["id"], _sum_tokens(usage, *_CLAUDE_USAGE))
+    activity = None
+    for part in message["content"]:
+        if part["type"] == "tool_use":
+            activity = reader.record_tool_call(part["name"], part.get("input") or {})
+        elif part["type"] == "text" and part["text"].strip():
+            failed = event.get("error") or part["text"].startswith("[API Error")
+            if failed:
+                # Several events report the same limit, and only the first has the reset time.
+                previous_error = reader.summary.error
+                until = (
+                    previous_error.until_ms
+                    if previous_error and previous_error.kind == "limit"
+                    else None
+                )
+                kind = _CLAUDE_ERRORS.get(str(event.get("error"))) or classify_error(part["text"])
+                activity = reader.record_error(_strip_error_brackets(part["text"]), kind, until)
+            else:
+                activity = reader.record_message(part["text"])
+    return activity
+
+
+_CLAUDE_USAGE = (
+    "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens",
+)  # fmt: skip
+_CLAUDE_ERRORS: Mapping[str, ClientErrorKind] = {
+    "authentication_failed": "login",
+    "billing_error": "credit",
+    "rate_limit": "limit",
+    "server_error": "busy",
+}
+
+
+def _parse_claude_result_event(reader: TranscriptReader, event: Event) -> None:
+    tokens_by_model = {
+        name: _sum_tokens(
+            usage,
+            "inputTokens", "outputTokens", "cacheReadInputTokens", "cacheCreationInputTokens",
+        )
+        for name, usage in (event.get("modelUsage") or {}).items()
+    }  # fmt: skip
+    if tokens_by_model:  # covers the whole conversation, including subagents
+        model = max(tokens_by_model, key=lambda name: tokens_by_model[name])
+        reader.update_summary(tokens=sum(tokens_by_model.values()), model=model)
+    if event.get("total_cost_usd") is not None:
+        reader.update_summary(cost_microusd=_dollars_to_microusd(event["total_cost_usd"]))
+    if event.get("is_error") and reader.summary.error is None:
+        reader.record_error(event.get("result") or event.get("subtype"), None)
+
+
+def _parse_codex_event(reader: TranscriptReader, event: Event) -> str | None:
+    kind = event["type"]
+    if kind == "thread.started":
+        reader.record_session_id(event["thread_id"])
+    elif kind == "turn.completed":
+        reader.update_summary(tokens=_sum_tokens(event["usage"], "input_tokens", "output_tokens"))
+    elif kind == "turn.failed":
+        return reader.record_error(event["error"]["message"], None)
+    elif kind == "error":
+        return reader.record_error(event["message"], None)
+    elif kind.startswith("item."):
+        return _parse_codex_item(reader, kind, event["item"])
+    return None
+
+
+def _parse_codex_item(reader: TranscriptReader, kind: str, item: Event) -> str | None:
+    item_type = item["type"]
+    if item_type == "agent_message":
+        return reader.record_message(item["text"])
+    if kind != "item.started":
+        return None
+    if item_type == "command_execution":
+        shell = re.fullmatch(r"\S*sh -l?c '(.*)'", item["command"], re.DOTALL)
+        return reader.record_tool_call("shell", {"command": shell[1] if shell else item["command"]})
+    if item_type == "file_change":
+        paths = ", ".join(change["path"] for change in item["changes"])
+        return reader.record_tool_call("edit", {"path": paths})
+    return reader.record_tool_call(
+        str(item.get("tool") or item.get("query") or item_type.replace("_", " ")), {}
+    )
+
+
+def _parse_opencode_event(reader: TranscriptReader, event: Event) -> str | None:
+    kind, part = event["type"], event.get("part") or {}
+    reader.record_session_id(event["sessionID"])
+    if kind == "tool_use":
+        return reader.record_tool_call(part["tool"], part["state"].get("input") or {})
+    if kind == "text":
+        return reader.record_message(part["text"])
+    if kind == "step_finish":
+        tokens = part["tokens"]
+        cache = tokens.get("cache") or {}
+        total = _sum_tokens(tokens, "input", "output", "reasoning") + _sum_tokens(
+            cache, "read", "write"
+        )
+        reader.record_step_usage(part["id"], total, _dollars_to_microusd(part.get("cost") or 0))
+    if kind == "error":
+        error = event["error"]
+        return reader.record_error((error.get("data") or {}).get("message") or error["name"], None)
+    return None
+
+
+def _parse_gemini_event(reader: TranscriptReader, event: Event) -> str | None:
+    kind = event["type"]
+    if kind == "init":
+        reader.record_session_id(event["session_id"])
+    elif kind == "tool_use":
+        return reader.record_tool_call(event["tool_name"], event.get("parameters") or {})
+    elif kind == "message" and event["role"] == "assistant":
+        return reader.record_message(event["content"])
+    elif kind == "result":
+        stats = event.get("stats") or {}
+        models = stats.get("models") or {}
+        if models and stats.get("total_tokens"):
+            reader.update_summary(model=max(models, key=lambda name: models[name]["total_tokens"]))
+            reader.record_unnamed_step_usage(stats["total_tokens"])
+        if event.get("error"):
+            return reader.record_error(_strip_error_brackets(event["error"]["message"]), None)
+    return None
+
+
+def _parse_copilot_event(reader: TranscriptReader, event: Event) -> str | None:
+    kind, data = event["type"], event.get("data") or {}
+    if kind == "tool.execution_start":
+        reader.update_summary(model=data.get("model"))
+        tool_input = data.get("arguments")
+        if isinstance(tool_input, str):  # a patch
+            tool_input = {
+                "path": ", ".join(re.findall(r"^\*\*\* \w+ File: (.+)$", tool_input, re.MULTILINE))
+            }
+        return reader.record_tool_call(data["toolName"], tool_input or {})
+    if kind == "assistant.message" and data["content"]:
+        return reader.record_message(data["content"])
+    if kind == "session.error":
+        return reader.record_error(data["message"], None)
+    if kind == "result":
+        reader.record_session_id(event["sessionId"])
+    return None
+
+
+_AIDER_STATUS = re.compile(
+    r"Model: (?P<model>\S+) with"
+    r"|Tokens: (?P<sent>[\d.]+)(?P<k>k?) sent.*? (?P<got>[\d.]+)(?P<g>k?) received\."
+    r"(?: Cost: \$(?P<cost>[\d.]+) message)?"
+)
+
+
+def parse_aider_line(reader: TranscriptReader, text: str) -> None:
+    """Parse Aider's model and usage lines. Its conversation is tied to the directory."""
+    match = _AIDER_STATUS.match(text)
+    if match is None:
+        return
+    if match["model"]:
+        reader.update_summary(model=match["model"])
+        reader.record_session_id("folder")
+        return
+    tokens = sum(
+        round(float(match[number]) * (1000 if match[thousands] else 1))
+        for number, thousands in (("sent", "k"), ("got", "g"))
+    )
+    cost = _dollars_to_microusd(float(match["cost"])) if match["cost"] else None
+    reader.record_unnamed_step_usage(tokens, cost)
+
+
+EVENT_PARSERS: Mapping[str, Callable[[TranscriptReader, Event], str | None]] = {
+    "acp": acp_events.parse_event,
+    "claude": _parse_claude_event,
+    "codex": _parse_codex_event,
+    "copilot": _parse_copilot_event,
+    "cursor": _parse_claude_event,
+    "gemini": _parse_gemini_event,
+    "opencode": _parse_opencode_event,
+    "qwen": _parse_claude_event,
+}
