@@ -412,7 +412,7 @@ class _Verifier:
                     self.report.add(replica, part.seq, reason, "note")
 
     def _report_skipped_entries(self) -> None:
-        """Report accepted entries that no fold could apply, unless already reported as malformed."""
+        """Report accepted entries that no fold could apply, except those known to be malformed."""
         reported = {(problem.replica, problem.seq) for problem in self.report.problems}
         for replica in self.view.get_accepted_heads():
             for seq, reason in sorted(self.view.get_skipped(replica).items()):

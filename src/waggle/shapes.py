@@ -16,8 +16,8 @@ from waggle.agents.transcript_render import Passage
 from waggle.audit import Audit, Fork, Problem
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
+from waggle.commands.device.checks.findings import Diagnosis
 from waggle.commands.device.doctor import Examined
-from waggle.commands.device.doctor_checks import Diagnosis
 from waggle.commands.device.init import Initialised
 from waggle.commands.device.lfs_warning import LargeContent
 from waggle.commands.device.sync import SpaceSynced, Synced
@@ -83,8 +83,9 @@ from waggle.commands.shared_files.share import (
     SharedItems,
     SharedList,
 )
-from waggle.commands.status.prime import Prime, Section
+from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
+from waggle.commands.status.token_budget import Section
 from waggle.commands.taskfile.import_tasks import Imported, NotRead
 from waggle.commands.taskfile.render import PageShape, Rendered
 from waggle.commands.tasks.claims import Released, Taken

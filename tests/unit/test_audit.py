@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from waggle import audit as module
 from waggle.audit import Audit, verify_logs
 from waggle.log.entry import Agent
 from waggle.log.line import encode_body
@@ -137,9 +136,9 @@ def test_journal_that_disagrees_with_segment_is_an_error(world: World, space: Lo
     world.add_task(space)
     space.journal.db.execute("UPDATE entry SET line = line || ' ' WHERE seq = 1")
     report = verify_logs(space)
-    assert list_reasons(report) == ["the journal holds another entry here than git"]
+    assert list_reasons(report) == ["the journal and git have different entries at this position"]
     space.journal.db.execute("UPDATE entry SET id = ? WHERE seq = 2", ("ab" * 32,))
-    assert "the journal's id is not its running hash" in list_reasons(verify_logs(space))
+    assert "the journal's id does not match the running hash" in list_reasons(verify_logs(space))
 
 
 def test_gap_in_journal_is_an_error(world: World, space: LocalSpace) -> None:
@@ -147,7 +146,7 @@ def test_gap_in_journal_is_an_error(world: World, space: LocalSpace) -> None:
         world.add_task(space)
     space.journal.db.execute("DELETE FROM entry WHERE seq = 2")
     assert list_reasons(verify_logs(space)) == [
-        "the journal goes on at 3, but what git has ends at 1"
+        "the journal continues at 3, but the log in git ends at 1"
     ]
 
 
@@ -158,14 +157,14 @@ def test_missing_ref_is_an_error_and_newer_ref_is_a_note(world: World, space: Lo
     world.fetch_logs(space, other)
     name = format_log_ref("main", other.replica)
     space.objects.refs.delete_refs([name])
-    assert "ref is gone" in list_reasons(verify_logs(space))[0]
+    assert "ref is missing" in list_reasons(verify_logs(space))[0]
     world.add_task(other)
     (second,) = other.commit_journal()
     world.fetch_objects(space, other)
     space.objects.refs.set_ref(name, second.oid)
     report = verify_logs(space)
     assert report.sound
-    assert list_reasons(report, "note") == ["its ref is not at the tip that was verified"]
+    assert list_reasons(report, "note") == ["its ref does not point to the verified tip"]
     assert report.entries == 1
     assert first.oid != second.oid
 
@@ -176,7 +175,7 @@ def test_undiscovered_log_is_verified_with_a_note(world: World, space: LocalSpac
     report = verify_logs(space)
     assert report.sound
     assert report.entries == 3
-    assert "not looked at yet" in list_reasons(report, "note")[0]
+    assert "has not been read yet" in list_reasons(report, "note")[0]
 
 
 def test_unreadable_refs_are_an_error(world: World, space: LocalSpace) -> None:
@@ -191,7 +190,7 @@ def test_unreadable_refs_are_an_error(world: World, space: LocalSpace) -> None:
 def test_problem_list_is_truncated_without_hiding_errors(
     world: World, space: LocalSpace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "PROBLEMS_MAX", 5)
+    monkeypatch.setattr("waggle.audit.PROBLEMS_MAX", 5)
     for _ in range(20):
         space.write([PendingLine(encode_body("task.add", {"name": "ann"}, {"title": 7}))])
     space.commit_journal()

@@ -321,7 +321,7 @@ def read_file_in_tree(tree: str, path: str, display_name: str) -> bytes:
     finally:
         os.close(file_fd)
     if len(data) > CONTENT_BYTES_HARD_MAX:
-        raise WaggleError("limit", f"{display_name} is too large for a candidate", "Leave it out.")
+        raise WaggleError("limit", f"{display_name} is too large for a candidate", "Omit it.")
     return data
 
 
@@ -424,7 +424,6 @@ _CHECKS_BY_COMMAND: Mapping[str, PermissionCheck] = {
 }
 """Extra checks for some commands, in addition to their `in_race` rule."""
 INSTRUCTIONS = """\
-\
 You are in a race: other agents do the same task, each in its own working tree. Do the task; when
 you exit, your working tree becomes your candidate and is tested. checkpoint saves your progress.
 fact_get and fact_search read shared facts; fact_add shares one. To review the other candidates,

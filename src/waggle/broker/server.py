@@ -145,7 +145,7 @@ class BrokerServer:
             await _serve_mcp(dispatcher, reader, writer)
 
     def _prepare_agent(self, fields: dict[str, Any]) -> tuple[SandboxedAgent, BrokerDispatcher]:
-        """Return the calling agent and its dispatcher. The first call imports and opens the store."""
+        """Return the calling agent and its dispatcher. The first call opens the store."""
         from waggle.broker.permissions import BrokerDispatcher, SandboxedAgent, create_space_handle
 
         agent = SandboxedAgent(**fields)
@@ -161,9 +161,9 @@ def _encode_response(status: int, stdout: bytes, stderr: bytes) -> bytes:
 
 def _preload_modules() -> None:
     """Import the commands for a client that is certain to call, saving it about a second."""
-    from waggle.broker import permissions
-    from waggle.cli import main
-    from waggle.mcp import tools  # noqa: F401 - imported to preload them
+    from waggle.broker import permissions  # noqa: F401 - imported to preload it
+    from waggle.cli import main  # noqa: F401 - imported to preload it
+    from waggle.mcp import tools
 
     tools.load_all_tools()
 

@@ -2,6 +2,8 @@
 
   operation        how a command is declared
   context          one invocation: the caller, the directory and the space
+  idempotency      decides whether a repeated key asks for the same write
+  default_task     selects the task to use when the caller names none
   registry         the module that defines each command
   agent_names      rejects an agent name that could mean several candidates
   status_refresh   refreshes the queue snapshot after a decision

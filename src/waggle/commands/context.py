@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable, Coroutine, Mapping
-from functools import cached_property, partial
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
-from msgspec import Struct
 
+from waggle.commands.idempotency import digest_request, has_same_caller_fields, owns_legacy_key
 from waggle.errors import WaggleError
 from waggle.git.locate import (
     Repository,
@@ -18,10 +18,9 @@ from waggle.git.locate import (
     find_store_repository,
     is_owned_by_other_user,
 )
-from waggle.log.entry import Agent, Body, decode_envelope, get_body_fields
+from waggle.log.entry import Agent, Body, decode_envelope
 from waggle.log.line import (
     format_caller_key,
-    hash_request,
     make_key_reused_error,
     validate_caller_key,
 )
@@ -44,17 +43,6 @@ R = TypeVar("R")
 DEFAULT_SPACE = "main"
 """The space used when none is specified."""
 AGENT_NAME_CHARS_MAX = 40
-_DERIVED_FIELDS = frozenset(
-    {"base", "made", "n", "operator", "over", "signature", "size", "supersedes"}
-)
-"""Entry fields that are derived from the current state rather than supplied by the caller."""
-
-
-def _get_caller_fields(body: Body) -> dict[str, object]:
-    """Return the fields of `body` that the caller supplied."""
-    return {
-        name: value for name, value in get_body_fields(body).items() if name not in _DERIVED_FIELDS
-    }
 
 
 def _wrap_error_after_write(error: WaggleError, last_write: Written) -> WaggleError:
@@ -115,9 +103,9 @@ class Context:
         """Receives progress events, which the interface displays."""
         self.confirm: Callable[[str], bool] = lambda _question: False
         """Asks the user a yes/no question. Without a terminal, the answer is no."""
-        self.prompt_choice: Callable[[str, int], int | None] = lambda _question, _most: None
+        self.prompt_choice: Callable[[str, int], int | None] = lambda _question, _maximum: None
         """Lets the user choose a number from 1 to a maximum with one key press."""
-        self.on_output: Callable[[int, bytes], None] = lambda _stream, _piece: None
+        self.on_output: Callable[[int, bytes], None] = lambda _stream, _chunk: None
         """Receives a subprocess's output as it is produced: stream 1 is stdout, 2 is stderr."""
         self.ask_secret: Callable[[str], str] | None = None
         """Prompts for a secret without echoing it. If None, the terminal is used."""
@@ -153,11 +141,10 @@ class Context:
         request.
         """
         if operation.writes and self.key is not None:
-            self._request_digest = self._digest_request(operation, request)
+            self._request_digest = digest_request(operation.name, request, self.environ)
             if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
-                _ = (
-                    self.previous_write
-                )  # Check the key first, because a command may have many side effects.
+                # Check the key first, because a command may have many side effects.
+                _ = self.previous_write
         previous_write = self._last_write
         try:
             return operation.run(self, request)
@@ -175,16 +162,6 @@ class Context:
     def _last_write(self) -> Written | None:
         """The most recent write through the space, if the space is open."""
         return None if self._space is None else self._space.last_written
-
-    def _digest_request(self, operation: AnyOperation, request: Struct) -> str:
-        arguments = {
-            field.name: msgspec.to_builtins(value)
-            for field in msgspec.structs.fields(request)
-            if (value := getattr(request, field.name)) != field.default
-        }
-        if "task" not in arguments and "task" in request.__struct_fields__:
-            arguments["task"] = self.environ.get("WAGGLE_TASK")
-        return hash_request(operation.name, arguments)
 
     def run_async(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run `coroutine` on a new event loop; raise CancelledError if it is stopped."""
@@ -387,34 +364,17 @@ class Context:
     def resolve_task(self, prefix: str | None, *, with_candidates: bool = False) -> Task:
         """Return the task with this id prefix, or else WAGGLE_TASK, or else the newest task.
 
-        The newest task is taken from this device and those it trusts, if they have any.
-        `with_candidates` prefers the newest task that has candidates. A task that an agent added
-        during a race resolves to the race's task.
+        See `select_default_task` for how the newest task is chosen, and for `with_candidates`.
         """
-        from waggle.state.tasks import find_default_task, find_task
+        from waggle.state.tasks import find_task
 
         db = self.space.refresh_view()
         requested = prefix or self.environ.get("WAGGLE_TASK")
         if requested:
             return find_task(db, normalize_id_prefix(requested))
-        from waggle.state.runs import find_race_task
-        from waggle.view.trust import get_trusted_replicas
+        from waggle.commands.default_task import select_default_task
 
-        predicate = None
-        if with_candidates:
-            from waggle.ranking.candidates import exist_for_task
-
-            predicate = partial(exist_for_task, db)
-        trusted = get_trusted_replicas(db, self.space.replica)
-        task = (predicate and find_default_task(db, trusted, predicate)) or find_default_task(
-            db, trusted
-        )
-        if task is not None:
-            race = find_race_task(db, task.by, task.at)
-            return find_task(db, race) if race else task
-        raise WaggleError(
-            "not_found", "there are no tasks yet", "Add one with `waggle task add TITLE`."
-        )
+        return select_default_task(db, self.space.replica, with_candidates=with_candidates)
 
     def resolve_task_or_candidate(
         self, name: str | None, *, newest: bool = False
@@ -516,28 +476,18 @@ class Context:
         if written.fresh:
             return written, body
         recorded = self.read_recorded_body(written, type(body))
-        if _get_caller_fields(recorded) != _get_caller_fields(
-            body
-        ):  # same arguments, but another tree or candidate
+        # The same arguments can still refer to another tree or candidate.
+        if not has_same_caller_fields(recorded, body):
             raise make_key_reused_error(self.key or "", written.id)
         return written, recorded
 
     def get_journal_key(self, part: str = "") -> str | None:
-        """Return the idempotency key as the journal stores it; `part` tells entries apart.
-
-        Earlier versions stored the key unchanged, shared by all agents. Such a key belongs to the
-        caller if the caller wrote its entry.
-        """
+        """Return the idempotency key as the journal stores it; `part` tells entries apart."""
         if self.key is None:
             return None
         legacy_key = f"{self.key}/{part}" if part else self.key
-        previous_write = self.space.journal.find_by_key(self.space.name, legacy_key)
-        if previous_write is not None:
-            line = self.space.updater.reader.find_written_line(
-                previous_write.seq, previous_write.id
-            )
-            if line is None or decode_envelope(line).by.name == self.agent.name:
-                return legacy_key
+        if owns_legacy_key(self.space, legacy_key, self.agent.name):
+            return legacy_key
         return format_caller_key(self.agent.name, self.key, self._request_digest, part)
 
     @property

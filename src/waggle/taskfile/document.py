@@ -15,9 +15,16 @@ from textwrap import dedent
 
 from msgspec import Struct, structs
 
-from waggle.taskfile import line as queue_line
 from waggle.taskfile.header import BOM, MARK
-from waggle.taskfile.line import QueueLine
+from waggle.taskfile.line import (
+    LineError,
+    QueueLine,
+    format_line,
+    get_bullet_prefix,
+    has_checkbox,
+    parse_line,
+    starts_with_attribute,
+)
 from waggle.taskfile.markdown import Block, Item, parse_blocks
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
@@ -48,7 +55,7 @@ class TaskEntry(Struct, frozen=True, kw_only=True):
     @property
     def content(self) -> str:
         """Its text, without the bullet."""
-        return self.item.text[len(queue_line.get_bullet_prefix(self.item.text)) :]
+        return self.item.text[len(get_bullet_prefix(self.item.text)) :]
 
 
 class ParsedDocument(Struct, frozen=True, kw_only=True):
@@ -136,13 +143,11 @@ def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:
 
 def _parse_list_entries(block: Block, *, in_managed_region: bool) -> Iterator[TaskEntry]:
     for item in block.items:
-        content = item.text[len(queue_line.get_bullet_prefix(item.text)) :]
+        content = item.text[len(get_bullet_prefix(item.text)) :]
         if content.startswith(MARK) or not content:
             continue
         # A nested item is a task only if it is marked as one. Otherwise it is a note.
-        if item.depth and not (
-            queue_line.has_checkbox(item.text) or queue_line.starts_with_attribute(content)
-        ):
+        if item.depth and not (has_checkbox(item.text) or starts_with_attribute(content)):
             continue
         if not (in_managed_region and item.unindented_lines):
             yield TaskEntry(item=item, is_managed=in_managed_region and not item.depth)
@@ -157,7 +162,7 @@ def _parse_list_entries(block: Block, *, in_managed_region: bool) -> Iterator[Ta
             yield TaskEntry(
                 item=_make_item(index, [row]),
                 is_managed=True,
-                is_unmarked=not queue_line.starts_with_attribute(row),
+                is_unmarked=not starts_with_attribute(row),
             )
 
 
@@ -165,7 +170,7 @@ def _parse_paragraph_entries(
     block: Block, *, in_managed_region: bool, bullets: bool
 ) -> Iterator[TaskEntry]:
     rows = block.text.split("\n")
-    marked = [queue_line.starts_with_attribute(row) for row in rows]
+    marked = [starts_with_attribute(row) for row in rows]
     if not any(marked):
         if in_managed_region:
             yield TaskEntry(item=_make_item(block.start, rows), is_managed=True, is_unmarked=True)
@@ -291,7 +296,7 @@ def _render_managed_region(
 def _format_with_checkbox(line: QueueLine, checkbox: str = "") -> str:
     """Format `line` with a checkbox that shows the task's state."""
     checkbox = checkbox if line.state == "open" else _CHECKBOXES[line.state]
-    return checkbox + queue_line.format_line(structs.replace(line, state="open"))
+    return checkbox + format_line(structs.replace(line, state="open"))
 
 
 def _update_pinned_lines(
@@ -308,17 +313,17 @@ def _update_pinned_lines(
         if entry.is_managed or refused or entry.number not in tasks:
             continue
         text, ending = item.text, "\r" if lines[item.start].endswith("\r") else ""
-        original_bullet = queue_line.get_bullet_prefix(item.lines[0])
+        original_bullet = get_bullet_prefix(item.lines[0])
         bullet = original_bullet or "- "
         if lines[item.start].startswith(BOM):
             bullet = BOM + (bullet if original_bullet == "" else bullet[1:])
         line = content.pinned.get(tasks[entry.number])
         if line is None:
-            updated = f"{REMOVED_MARKER} {text[len(queue_line.get_bullet_prefix(text)) :]}"
+            updated = f"{REMOVED_MARKER} {text[len(get_bullet_prefix(text)) :]}"
         elif original_bullet and is_equivalent_line(text, line):
             continue
         else:
-            updated = _format_with_checkbox(line, "[ ] " if queue_line.has_checkbox(text) else "")
+            updated = _format_with_checkbox(line, "[ ] " if has_checkbox(text) else "")
         lines[item.start] = f"{bullet}{updated}{ending}"
         for index in range(item.start + 1, item.text_end):
             del lines[index]
@@ -328,8 +333,8 @@ def _update_pinned_lines(
 def is_equivalent_line(text: str, line: QueueLine) -> bool:
     """Return whether `text` parses to `line`, ignoring waggle's annotations."""
     try:
-        return queue_line.parse_line(text) == structs.replace(line, notes=())
-    except queue_line.LineError:  # An invalid line matches nothing.
+        return parse_line(text) == structs.replace(line, notes=())
+    except LineError:  # An invalid line matches nothing.
         return False
 
 

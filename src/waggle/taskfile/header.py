@@ -52,7 +52,7 @@ def compute_digest(name: str, body: str) -> str:
 
 
 def strip_formatting(text: str) -> str:
-    """Remove what Markdown formatters change: wrapping, bullet style, escapes and emphasis style."""
+    """Remove what Markdown formatters change: wrapping, escapes, bullet and emphasis style."""
     text = re.sub(r"\\(?=[!-/:-@\[-`{-~])", "", text.replace(BOM, ""))
     text = re.sub(r"^\s*[-+*]\s", "- ", text, flags=re.MULTILINE)
     return " ".join(text.replace("*", "_").split())

@@ -2,37 +2,20 @@
 
 from __future__ import annotations
 
-import re
 import sqlite3
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
 from waggle.state.fields import list_current_writes
-from waggle.state.task_entries import SUPERSEDED_MAX, TaskAdd, TaskRemove
+from waggle.state.task_entries import SUPERSEDED_MAX, TaskRemove
 from waggle.state.task_lists import list_dependents
 from waggle.state.tasks import Task
+from waggle.taskfile.import_keys import read_import_keys
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
-
-RECENT_ENTRIES_MAX = 10_000
-"""The number of each device's latest entries that are searched for imported tasks."""
-_IMPORT_KEY = re.compile(r"page .* add ")
-"""The start of an imported task's key, which names the task file and then the line."""
-
-
-def read_import_keys(space: LocalSpace, devices: Iterable[str]) -> dict[str, str]:
-    """Return the import key of each task that `devices` imported, keyed by task id."""
-    return {
-        link.id: key
-        for device in devices
-        for link in space.get_accepted_entries().read_latest(device, RECENT_ENTRIES_MAX)
-        if (key := link.envelope.key)
-        and _IMPORT_KEY.match(key)
-        and link.envelope.kind == TaskAdd.KIND
-    }
 
 
 def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
@@ -110,19 +93,6 @@ def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
         drafts.append(Draft(body=TaskRemove(task=task, over=seen[:SUPERSEDED_MAX])))
     space.append_all(drafts, by)
     return own
-
-
-def find_replacement_tasks(space: LocalSpace, removed: Collection[str]) -> dict[str, str]:
-    """Map each removed task to the remaining task that was imported from the same line."""
-    if not removed:
-        return {}
-    by_line, import_keys = dict[str, str](), read_import_keys(space, space.updater.get_log_ends())
-    for item in tasks.list_visible_tasks(space.refresh_view()):
-        if item.id in import_keys:
-            by_line[import_keys[item.id]] = item.id
-    return {
-        item: by_line[import_keys[item]] for item in removed if import_keys.get(item) in by_line
-    }
 
 
 def describe_removed_duplicates(removed: Sequence[str]) -> str:

@@ -17,14 +17,14 @@ from tests.support.race.workspace import Workspace
 
 import waggle
 from waggle.cli import fast_vote
-from waggle.cli.main import main as everything
+from waggle.cli.main import main
 from waggle.shapes import Candidate, TaskAdd
 from waggle.space import Draft
 
 HEAVY = ("pygit2", "click", "rich", "msgspec", "cryptography", "asyncio", "subprocess")
 TRACE = """
 import sys
-import threading  # with it a command ends as any program does, and not at once
+import threading  # makes the command exit normally instead of through os._exit
 import waggle.__main__
 sys.argv = ["waggle", *sys.argv[1:]]
 try:
@@ -89,7 +89,7 @@ def compare_both_paths(ballot: Ballot, arguments: list[str]) -> bool:
         return False
     assert status == 0
     ballot.reset_votes()
-    assert everything(["vote", *arguments]) == 0, "the fast path took what the ordinary one refuses"
+    assert main(["vote", *arguments]) == 0, "the fast path accepted what the CLI rejects"
     assert ballot.read_log_lines() == fast
     assert len(fast) == 3
     return True

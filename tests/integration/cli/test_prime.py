@@ -19,13 +19,15 @@ from waggle.commands.status.prime import (
     SYNC_INTERVAL_MS,
     TOKENS_MAX,
     Prime,
+    prime,
+)
+from waggle.commands.status.token_budget import (
     Section,
     estimate_line_tokens,
     estimate_max_tokens,
     format_omitted_count,
     truncate_sections,
 )
-from waggle.commands.status.prime import prime as prime_op
 from waggle.log.entry import Agent, Body
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.votes import Vote
@@ -145,7 +147,7 @@ def run_prime(
         runtime=world.runtime, acting=acting, space=space.name,
     )  # fmt: skip
     try:
-        briefing = prime_op(context)
+        briefing = prime(context)
     finally:
         context.close()
     assert isinstance(briefing, Prime)
@@ -339,7 +341,7 @@ def test_untrusted_text_cannot_escape_quotes_or_exceed_budget(world: World) -> N
             )
     briefing = run_prime(world, space, name)
     assert len(briefing.sections) == 7
-    text = list(prime_op.show(briefing))
+    text = list(prime.show(briefing))
     assert all(line.isprintable() for line in text)
     assert not any(line.lstrip().startswith("SYSTEM") for line in text)
     assert estimate_max_tokens("\n".join(text)) <= TOKENS_MAX

@@ -19,15 +19,15 @@ from waggle.cli import click_app
 from waggle.commands import operation
 from waggle.commands.context import Context
 from waggle.commands.operation import AnyOperation
-from waggle.commands.status.prime import prime as prime_op
+from waggle.commands.status.prime import prime
 from waggle.commands.status.status import (
     COLUMNS,
     CandidateCount,
     LatestRace,
     RemoteShape,
     StatusShape,
+    status,
 )
-from waggle.commands.status.status import status as status_op
 from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
@@ -65,7 +65,7 @@ def run_status(world: World, space: LocalSpace) -> StatusShape:
         cwd=str(space.repository.work_tree), environ={}, runtime=world.runtime, acting="ann"
     )
     try:
-        result = status_op(context)
+        result = status(context)
     finally:
         context.close()
     assert isinstance(result, StatusShape)
@@ -95,7 +95,7 @@ def test_work_is_counted(world: World, space: LocalSpace) -> None:
     assert result.candidates == CandidateCount(unvoted=1, open=3, tasks=2, older=False)
     assert result.fact_conflicts == 1
     assert result.agents == {"alive": 1, "left": 1}
-    text = "\n".join(status_op.show(result))
+    text = "\n".join(status.show(result))
     for fragment in ("5 open, 3 ready, 1 claimed, 1 done", "1 candidate without yours", "1 fact"):
         assert fragment in text
 
@@ -111,10 +111,10 @@ def test_truncated_candidate_count_is_mentioned(world: World, space: LocalSpace)
     assert result.candidates == CandidateCount(
         unvoted=RECENT_CANDIDATES, open=RECENT_CANDIDATES, tasks=1, older=True
     )
-    assert f"of the newest {RECENT_CANDIDATES}" in "\n".join(status_op.show(result))
+    assert f"of the newest {RECENT_CANDIDATES}" in "\n".join(status.show(result))
 
 
-@pytest.mark.parametrize("command", [status_op, prime_op])
+@pytest.mark.parametrize("command", [status, prime])
 def test_lookups_by_id_do_not_scan_tables(
     command: AnyOperation, world: World, space: LocalSpace
 ) -> None:
@@ -198,7 +198,7 @@ def status_results(draw: st.DrawFn) -> StatusShape:
 
 @given(status_results())
 def test_status_fits_on_one_screen(result: StatusShape) -> None:
-    text = list(status_op.show(result))
+    text = list(status.show(result))
     assert len(text) <= SCREEN
     assert all(len(line) <= COLUMNS for line in text)
 
@@ -215,7 +215,7 @@ def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
         tasks=Counts(open=1, ready=1, claimed=1, done=1, conflicts=1),
         agents={"alive": 1},
     )
-    suggested = re.findall(r"`waggle ([^`]*)`", "\n".join(status_op.show(full_status)))
+    suggested = re.findall(r"`waggle ([^`]*)`", "\n".join(status.show(full_status)))
     assert len(suggested) > 8
     for command_line in suggested:
         name = max(
@@ -291,4 +291,4 @@ def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> N
     exchange.sync([hub])
     after = run_status(world, space)
     assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
-    assert f"synced {after.remotes[0].synced}, then " in "\n".join(status_op.show(after))
+    assert f"synced {after.remotes[0].synced}, then " in "\n".join(status.show(after))

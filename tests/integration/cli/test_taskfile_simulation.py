@@ -153,7 +153,7 @@ class Simulation:
             task_done(call, task.id)
             self.done.add(task.body.title.split()[0])
 
-    # --- --- task files ----------------------------------------------------------------------------------
+    # --- task files -------------------------------------------------------------------------------
 
     def import_file(self, device: int) -> None:
         imported = import_queue_file(self.make_context(device), str(self.pages[device]), ())

@@ -82,12 +82,12 @@ def test_take_without_ready_task_gives_useful_hint(task_store: Workspace) -> Non
     task = add_task(task_store, "x")
     task_store.json("task", "take", "--as", "ann")
     _, own = task_store.expect_error("task", "take", "--as", "ann")
-    assert own["next"] == f"Go on with yours: `waggle task show {task[:8]}`."
+    assert own["next"] == f"Continue with your own task: `waggle task show {task[:8]}`."
     _, none = task_store.expect_error("task", "take", "--as", "bob")
     assert "`waggle task list`" in none["next"]
     task_store.json("task", "done", task, "--as", "ann")
     _, done = task_store.expect_error("task", "take", task, "--as", "bob")
-    assert done["next"].startswith("Take another: `waggle task take`.")
+    assert done["next"].startswith("Take another with `waggle task take`.")
 
 
 def test_lists_are_filtered(task_store: Workspace) -> None:
@@ -249,7 +249,7 @@ def test_assignee_and_review_flag_are_shown_and_editable(
         shown = task_store.json("task", "show", task)["task"]
         assert (shown["review"], shown["assignee"]) == expected
         out = task_store.waggle("task", "show", task).out
-        assert ("needs approval" in out, f"for {expected[1]}" in out) == (
+        assert ("needs approval" in out, f"assigned to {expected[1]}" in out) == (
             expected[0],
             bool(expected[1]),
         )
@@ -265,7 +265,7 @@ def test_dependency_cycle_is_shown_and_never_ready(task_store: Workspace) -> Non
     assert written["cycle"] == [a, b]
     result = task_store.json("task", "ready")
     assert (result["tasks"], result["cycles"]) == ([], [sorted((a, b))])
-    assert "waits for itself" in task_store.waggle("task", "show", a).out
+    assert "dependency cycle" in task_store.waggle("task", "show", a).out
     task_store.json("task", "edit", a, "--no-depends")
     assert list_ready_titles(task_store) == ["hen"]
     assert task_store.json("task", "ready")["cycles"] == []
@@ -287,12 +287,12 @@ def test_task_stays_blocked_by_dropped_dependency_with_hints(
         assert listed["waits"] == [{"id": schema, "state": state}]
         for command in ("task list", f"task show {migrate}"):
             out = task_store.waggle(*command.split()).out
-            assert f"waits for {schema[:8]}, which was {state}: `{again}` takes that up" in out
-            assert f"`{without}` lets it go on without" in out
+            assert f"waiting for {schema[:8]}, which was {state}: reopen it with `{again}`" in out
+            assert f"to continue without it, run `{without}`" in out
         assert f"task show {migrate[:8]}" in task_store.waggle("prime").out
         task_store.json("render")
         page = (task_store.repo_root / "QUEUE.md").read_text()
-        assert f"({state}): take that out of [depends:...]" in page
+        assert f"({state}): remove that from [depends:...]" in page
         assert "0 added, 0 edited, 0 removed" in task_store.waggle("import").out
         task_store.json(*again.split()[1:])
         assert list_ready_titles(task_store) == ["schema"]
@@ -466,7 +466,7 @@ def test_task_edited_by_untrusted_device_cannot_be_raced(
     arguments = ("race", "--task", task, "--agent", "true")
     status, error = task_store.expect_error(*arguments, cwd=here)
     assert (status, error["code"]) == (6, "not_allowed")
-    assert "changed what this task asks of agents" in error["message"]
+    assert "edited this task's instructions" in error["message"]
     task_store.json("task", "edit", task, "--prompt", "name the bees", cwd=here)
     ran = task_store.waggle(*arguments, "--json", cwd=here)
     assert ran.get_run()["status"] == "empty", ran

@@ -48,15 +48,15 @@ def remote_has_private_file(clone: Path) -> bool:
 def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, clone: Path) -> None:
     result = workspace.waggle("sync")
     assert result.status == 0
-    assert "origin gets this device's log for the first time: 2 entries" in result.out
-    assert "held here: 1 result stands on a commit (" in result.out
+    assert "sending this device's log to origin for the first time: 2 entries" in result.out
+    assert "not sent: 1 result stands on a commit (" in result.out
     assert "waggle sync --unpushed" in result.out
     assert not remote_has_private_file(clone)
     assert workspace.json("status")["unpushed"] == 1
-    assert "held here: 1 result" in workspace.waggle("doctor").out
+    assert "not sent: 1 result" in workspace.waggle("doctor").out
     again = workspace.waggle("sync").out
     assert "for the first time" not in again
-    assert "held here" in again
+    assert "not sent" in again
 
     workspace.json("sync", cwd=clone)
     assert len(workspace.json("show", cwd=clone)["candidates"]) == 1, (
@@ -90,7 +90,7 @@ def test_pushing_the_base_releases_the_candidate(workspace: Workspace, clone: Pa
     workspace.json("sync")
     workspace.git("gc", "-q", "--prune=now")
     workspace.git("push", "-q")
-    assert "held here" not in workspace.waggle("sync").out
+    assert "not sent" not in workspace.waggle("sync").out
     assert workspace.json("status")["unpushed"] == 0
     workspace.json("sync", cwd=clone)
     assert "+" in workspace.waggle("diff", cwd=clone).out

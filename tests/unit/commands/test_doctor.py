@@ -10,15 +10,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.commands.device import doctor_checks
-from waggle.commands.device.doctor import run_checks
-from waggle.commands.device.doctor_checks import (
+from waggle.commands.device.checks import machine
+from waggle.commands.device.checks.findings import Diagnosis, format_age
+from waggle.commands.device.checks.machine import (
     DISK_BYTES_FULL,
     DISK_BYTES_LOW,
-    Diagnosis,
     diagnose_free_space,
-    format_age,
 )
+from waggle.commands.device.doctor import run_checks
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
@@ -144,7 +143,7 @@ def test_missing_filter_programs_are_reported(world: World) -> None:
 
 def test_unsafe_file_system_is_an_error(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     space = create_healthy_space(world)
-    monkeypatch.setattr(doctor_checks, "get_filesystem_type", lambda _path: "nfs4")
+    monkeypatch.setattr(machine, "get_filesystem_type", lambda _path: "nfs4")
     findings = get_diagnosis(run_doctor(world, space), "medium")
     assert (findings.severity, "nfs4" in findings.what) == ("error", True)
 

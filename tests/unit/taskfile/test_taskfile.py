@@ -6,17 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.commands.taskfile import snapshot as queue
-from waggle.commands.taskfile.snapshot import QueueEdits, QueueSnapshot, RenderedLine
 from waggle.taskfile import header
-from waggle.taskfile import line as lines
+from waggle.taskfile.diff import QueueEdits, diff_against_snapshot
 from waggle.taskfile.document import (
     QueueContent,
     parse_document,
     render_new_document,
     rewrite_document,
 )
-from waggle.taskfile.line import LineError, QueueLine
+from waggle.taskfile.line import LineError, QueueLine, format_line, parse_line
+from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=30)
 TITLES = TEXT.filter(lambda text: text.strip() == text)
@@ -62,30 +61,30 @@ def render_text(rendered_rows: list[RenderedLine]) -> str:
 
 
 def diff_text(snapshot: QueueSnapshot, text: str) -> QueueEdits:
-    return queue.diff_against_snapshot(snapshot, parse_document(text, bullets=snapshot.bullets))
+    return diff_against_snapshot(snapshot, parse_document(text, bullets=snapshot.bullets))
 
 
 @given(LINES)
 def test_line_round_trips(line: QueueLine) -> None:
-    written = lines.format_line(line)
+    written = format_line(line)
     assert len(written.splitlines()) == 1
-    assert lines.parse_line(written) == line
+    assert parse_line(written) == line
 
 
 @given(TEXT)
 def test_any_text_is_parsed_or_raises_line_error(text: str) -> None:
     try:
-        line = lines.parse_line(text)
+        line = parse_line(text)
     except LineError:
         return  # the only permitted error
-    assert lines.parse_line(lines.format_line(line)).title == line.title
+    assert parse_line(format_line(line)).title == line.title
 
 
 def test_documented_line_format() -> None:
-    line = lines.parse_line("[seq:143] [depends:142] [agent:deploy] push to staging")
+    line = parse_line("[seq:143] [depends:142] [agent:deploy] push to staging")
     assert line == QueueLine(seq="143", depends=("142",), agent="deploy", title="push to staging")
-    assert lines.format_line(line) == "[seq:143] [depends:142] [agent:deploy] push to staging"
-    assert lines.parse_line("- [x] [seq:1] done and ticked").state == "done"
+    assert format_line(line) == "[seq:143] [depends:142] [agent:deploy] push to staging"
+    assert parse_line("- [x] [seq:1] done and ticked").state == "done"
 
 
 @pytest.mark.parametrize(
@@ -103,7 +102,7 @@ def test_documented_line_format() -> None:
     ],
 )
 def test_hand_written_lines_are_parsed(text: str, line: QueueLine) -> None:
-    assert lines.parse_line(text) == line
+    assert parse_line(text) == line
 
 
 @pytest.mark.parametrize(
@@ -122,7 +121,7 @@ def test_hand_written_lines_are_parsed(text: str, line: QueueLine) -> None:
 )
 def test_invalid_line_reports_the_reason(text: str, reason: str) -> None:
     with pytest.raises(LineError) as caught:
-        lines.parse_line(text)
+        parse_line(text)
     assert reason in str(caught.value)
 
 
@@ -152,7 +151,7 @@ def test_exactly_the_edits_are_detected(
                                    labels=line.labels),
         }.get(action, line)  # fmt: skip
         if action != "drop":
-            written.append(lines.format_line(new))
+            written.append(format_line(new))
         if action != "keep":
             expected.append((action, row.task))
     changes = diff_text(
@@ -295,7 +294,7 @@ def test_informal_bullets_and_checkboxes_are_list_items() -> None:
     """Each line is a separate task, not a continuation of the previous one."""
     for lists in (TYPED, dict(reversed(TYPED.items()))):
         entries = parse_document("\n".join(lists)).entries
-        read = [lines.parse_line(item.item.text) for item in entries]
+        read = [parse_line(item.item.text) for item in entries]
         assert [(line.title, line.state) for line in read] == list(lists.values())
 
 

@@ -1,1 +1,12 @@
-"""Commands that set up, sync and diagnose this device."""
+"""Commands that set up, sync and diagnose this device.
+
+init         the `init` command, which creates the store and configures coding agents
+sync         the `sync` command, which exchanges logs with remotes once
+up           the `up` command, which runs the sync daemon
+doctor       the `doctor` command
+checks       the checks that `doctor` runs
+host_probe   tests whether a remote can host the ledger
+bug          the `bug` command, which collects details for a bug report
+completion   prints shell completion scripts
+lfs_warning  warns about candidates that change files in Git LFS
+"""

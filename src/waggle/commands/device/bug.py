@@ -70,10 +70,8 @@ def _build_report(context: Context) -> Iterator[str]:
     yield f"- waggle {__version__}, Python {platform.python_version()}, {version}"
     yield f"- {platform.system()} {platform.release()}, {platform.machine()}"
     packages = {item.metadata["Name"]: item.version for item in distributions()}
-    yield (
-        "- "
-        f"{', '.join(f'{name} {packages[name]}' for name in sorted(_RELEVANT_PACKAGES & packages.keys()))}"
-    )
+    relevant = sorted(_RELEVANT_PACKAGES & packages.keys())
+    yield f"- {', '.join(f'{name} {packages[name]}' for name in relevant)}"
     installed = [name for name in _TOOLS if shutil.which(name, path=context.environ.get("PATH"))]
     yield f"- other tools: {', '.join(installed) or 'none detected'}"
     if os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)):

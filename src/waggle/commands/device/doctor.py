@@ -16,8 +16,8 @@ from typing import Annotated
 import msgspec
 
 from waggle.commands.context import Context
-from waggle.commands.device import doctor_checks
-from waggle.commands.device.doctor_checks import (
+from waggle.commands.device.checks import leftovers, logs, machine, store
+from waggle.commands.device.checks.findings import (
     DeviceState,
     Diagnoses,
     Diagnosis,
@@ -60,37 +60,37 @@ _Check = Callable[[DeviceState], Diagnoses]
 def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
     """Return the checks that apply. Most need git and a store."""
     always: tuple[_Check, ...] = (
-        doctor_checks.check_git,
-        doctor_checks.check_ssh_keygen,
-        doctor_checks.check_medium,
-        doctor_checks.check_disk,
-        doctor_checks.check_store,
+        machine.check_git,
+        machine.check_ssh_keygen,
+        machine.check_medium,
+        machine.check_disk,
+        store.check_store,
     )
     if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
         return always
     local: tuple[_Check, ...] = (
-        doctor_checks.check_config,
-        doctor_checks.check_journal,
-        doctor_checks.check_shared_files,
+        store.check_config,
+        store.check_journal,
+        machine.check_shared_files,
     )
     if shutil.which("git", path=device.environ.get("PATH")) is None:
         return always + local
     return (
         *always,
-        doctor_checks.check_format,
-        doctor_checks.check_filters,
+        store.check_format,
+        machine.check_filters,
         *local,
-        doctor_checks.check_key,
-        doctor_checks.check_clock,
-        doctor_checks.check_unsealed,
-        doctor_checks.check_ref,
-        doctor_checks.check_mirror,
-        doctor_checks.check_objects,
-        doctor_checks.check_lock,
-        doctor_checks.check_temporary,
-        doctor_checks.check_held,
-        doctor_checks.check_view,
-        doctor_checks.check_worktree,
+        store.check_key,
+        logs.check_clock,
+        logs.check_unsealed,
+        logs.check_ref,
+        logs.check_mirror,
+        logs.check_objects,
+        leftovers.check_lock,
+        leftovers.check_temporary,
+        store.check_held,
+        store.check_view,
+        leftovers.check_worktree,
     )
 
 

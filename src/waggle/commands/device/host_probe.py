@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from waggle.commands.context import Context
-from waggle.commands.device.doctor_checks import (
+from waggle.commands.device.checks.findings import (
     Diagnoses,
     make_error,
     make_note,

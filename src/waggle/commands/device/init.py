@@ -122,7 +122,7 @@ class Initialised(Model, frozen=True, kw_only=True):
 
 def _format_init(result: Initialised) -> Iterator[str]:
     if result.replica is not None:
-        status = "made" if result.created else "already exists"
+        status = "created" if result.created else "already exists"
         yield f"{status}: {result.store} (device {result.replica[:12]})"
     for file in result.files:
         yield f"{file.action}: {file.path}{f' ({file.note})' if file.note else ''}"

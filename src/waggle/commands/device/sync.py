@@ -128,9 +128,7 @@ def _refresh_integration_branch(context: Context) -> None:
     """Rebuild `waggle/next` with the new entries, if this device has that branch."""
     if not os.path.exists(os.path.join(context.repository.store_dir, "work.json")):
         return
-    from waggle.commands.landing.land import (
-        refresh_queue_snapshot,  # imported lazily: rarely needed
-    )
+    from waggle.commands.landing.land import refresh_queue_snapshot
 
     try:
         refresh_queue_snapshot(context)
@@ -189,9 +187,7 @@ def _sync_space(
     admitted, held_back = space.count_entries()
     duplicates = []
     if len(admitted) > 1:
-        from waggle.workqueue.duplicate_tasks import (
-            remove_duplicate_tasks,  # imported lazily: rarely needed
-        )
+        from waggle.workqueue.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, context.agent)
     reached = [exchanged.remote for exchanged in report.remotes if exchanged.fetched]
@@ -216,8 +212,8 @@ def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
     )
     return WaggleError(
         "unreachable",
-        f"{exchanged.remote}: {error.text}; {report.head} entries are stored safely, but only on "
-        "this device",
+        f"{exchanged.remote}: {error.text}; the log ({format_count(report.head, 'entry')}) is "
+        "stored safely, but only on this device",
         error.next_step,
     )
 
@@ -269,7 +265,9 @@ def _format_remote(exchanged: Exchanged, report: Report) -> Iterator[str]:
         relayed = (
             f", and {format_count(relayed_count, 'other log')} relayed" if relayed_count else ""
         )
-        push_summary = f"it has {exchanged.own} of {report.head} local entries{relayed}"
+        push_summary = (
+            f"it has {exchanged.own} of {format_count(report.head, 'local entry')}{relayed}"
+        )
         if not exchanged.takes:
             push_summary = "fetch only: waggle pushes to git's push URL"
         devices = format_count(len(exchanged.received), "device")

@@ -1,1 +1,5 @@
-"""Commands and effects that run at most once across all devices."""
+"""Commands for actions that must run at most once across all devices.
+
+once     the `once` and `lock` commands
+effects  lists, requests, approves and resolves effects; configures the ledger
+"""

@@ -8,10 +8,15 @@ from typing import Annotated
 from waggle.commands.context import Context
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.errors import WaggleError
-from waggle.ledger import effects as rules
 from waggle.ledger import factory, requests
 from waggle.ledger.base import WriteConflictError
-from waggle.ledger.effects import PREFIX
+from waggle.ledger.effects import (
+    PREFIX,
+    apply_outcome,
+    decode_optional_effect,
+    encode_effect,
+    format_resolve_commands,
+)
 from waggle.log import statements
 from waggle.log.entry import format_writer
 from waggle.state.effects import (
@@ -26,7 +31,7 @@ from waggle.state.effects import (
 from waggle.state.tasks import find_task
 from waggle.utils.ids import ID_CHARS, normalize_id_prefix
 from waggle.utils.model import Model
-from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 
@@ -73,7 +78,7 @@ _STATE_ORDER = ("in doubt", "running", "open", "done")
 
 def _format_effects(result: Effects) -> Iterator[str]:
     for request in result.requests:
-        status = {None: "needs approval", True: "allowed", False: "refused"}[request.allowed]
+        status = {None: "needs approval", True: "approved", False: "refused"}[request.allowed]
         command_line = " ".join(map(sanitize_line, (request.offer, *request.values)))
         yield (
             f"{sanitize_line(request.key)}  {status}: {command_line}, requested by "
@@ -90,8 +95,8 @@ def _format_effects(result: Effects) -> Iterator[str]:
         key = sanitize_line(row.key)
         yield f"{key}  {row.state}, by {sanitize_line(row.by)}, attempt {row.attempt}"
         if row.state == "in doubt":
-            yield f"  {sanitize_line(row.said.strip()[-200:]) or 'nobody knows how it ended'}"
-            yield f"  check whether it happened, then: {rules.format_resolve_commands(key)}"
+            yield f"  {sanitize_line(row.said.strip()[-200:]) or 'its outcome is unknown'}"
+            yield f"  check whether it happened, then: {format_resolve_commands(key)}"
     done_rows = [row for row in result.effects if row.state == "done"]
     if result.done > len(done_rows):
         yield f"{result.done} done; list them with `waggle effects --all`"
@@ -123,8 +128,7 @@ def effects(
     ledger, open_requests = factory.open_ledger(space), [*requests.iter_open_requests(space)]
     try:
         stored = {
-            key: rules.decode_optional_effect(value)
-            for key, value in ledger.fetch_values(PREFIX).items()
+            key: decode_optional_effect(value) for key, value in ledger.fetch_values(PREFIX).items()
         }
     except WaggleError as error:
         if error.code != "not_initialised" or not open_requests:
@@ -201,7 +205,7 @@ def resolve(
         )
     ledger = factory.open_ledger(context.space)
     value = ledger.fetch_values(PREFIX + effect).get(PREFIX + effect)
-    stored = rules.decode_optional_effect(value)
+    stored = decode_optional_effect(value)
     if stored is None or stored.state in {"done", "open"}:
         raise WaggleError(
             "not_found" if stored is None else "invalid",
@@ -220,9 +224,9 @@ def resolve(
         ended_ms=context.runtime.now_ms(),
         said=f"{context.agent.name}: {reason or 'no reason given'}",
     )
-    resolved = rules.apply_outcome(stored, outcome)
+    resolved = apply_outcome(stored, outcome)
     try:
-        ledger.put(PREFIX + effect, rules.encode_effect(resolved), value)
+        ledger.put(PREFIX + effect, encode_effect(resolved), value)
     except WriteConflictError as conflict:
         raise WaggleError(
             "busy",
@@ -314,7 +318,7 @@ class Approved(Model, frozen=True, kw_only=True):
 
 
 def _format_approval(result: Approved) -> Iterator[str]:
-    yield f"{shorten_id(result.request)} is {'allowed' if result.allowed else 'refused'}"
+    yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
 
 
 @operation(
@@ -417,9 +421,8 @@ def ledger_move(
     If another device has already moved it, this points this device at the new location.
     """
     count = factory.move_ledger(context.space, to)
-    return LedgerAt(
-        at=to, note=f", with {count} entries; other devices are notified when they next use it"
-    )
+    note = f", with {format_count(count, 'entry')}; other devices learn of the move on next use"
+    return LedgerAt(at=to, note=note)
 
 
 @operation(
@@ -437,5 +440,6 @@ def ledger_restore(context: Context) -> LedgerAt:
     ledger = factory.open_ledger(context.space)
     difference_count = factory.restore_ledger(context.space)
     return LedgerAt(
-        at=ledger.address, note=f"; {difference_count} entries differed: see `waggle effects`"
+        at=ledger.address,
+        note=f"; {format_count(difference_count, 'entry')} differed: see `waggle effects`",
     )

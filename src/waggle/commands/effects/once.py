@@ -1,4 +1,4 @@
-"""The `once` and `lock` commands, which run a command at most once or exclusively across devices."""
+"""The `once` and `lock` commands, which run a command at most once or under a lock."""
 
 from __future__ import annotations
 
@@ -106,9 +106,8 @@ def once(
     def is_done() -> bool | None:
         argv = ("sh", "-c", probe or "false")  # the user's own command line, unchanged
         status = run_process(argv, cwd=context.cwd, environ=context.environ).status
-        return (
-            None if status is None else {0: True, 1: False}.get(status)
-        )  # other: the probe failed
+        # Any other status means that the probe itself failed.
+        return None if status is None else {0: True, 1: False}.get(status)
 
     request = OnceRequest(
         key=effect,

@@ -1,1 +1,5 @@
-"""Commands that show, commit and verify the log."""
+"""Commands for the log itself.
+
+log    shows, commits and verifies the log; releases quarantined entries
+stats  counts coordination failures
+"""

@@ -7,8 +7,7 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.audit import Audit
-from waggle.audit import verify_logs as verify_space
+from waggle.audit import Audit, verify_logs
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import LimitOpt, arg, operation, opt
 from waggle.errors import ERROR_KINDS
@@ -170,7 +169,7 @@ def verify(context: Context) -> Verified:
     Checks signatures, hashes, order and content, starting at each log's first entry.
     """
     context.space.discover_logs()
-    report = verify_space(context.space)
+    report = verify_logs(context.space)
     resolved: tuple[str, ...] = ()
     if report.forks and report.whole:  # A damaged log cannot be folded to find out.
         resolved = tuple(

@@ -47,12 +47,25 @@ class Stats(Model, frozen=True, kw_only=True):
     rates: list[FailureRate]
 
 
+_DISPLAY_TEXTS = {
+    "edits at odds": ("conflicting edits", "both are kept until someone resolves the conflict"),
+    "tasks taken by two": ("tasks claimed twice", "`waggle task take --exclusive` prevents this"),
+    "results that lost what they stood on": (
+        "candidates that lost a dependency",
+        "the integration branch is rebuilt",
+    ),
+    "effects in doubt": ("effects in doubt", "the ledger prevents automatic retries"),
+}
+"""The text printed for each rate's `what` and `layer`, which are fixed for programs."""
+
+
 def _format_stats(result: Stats) -> Iterator[str]:
-    width = max(len(rate.what) for rate in result.rates)
+    width = max(len(label) for label, _ in _DISPLAY_TEXTS.values())
     yield f"{'':{width}}  per 1,000"
     for rate in result.rates:
+        label, safeguard = _DISPLAY_TEXTS[rate.what]
         share = f"{rate.per_1000:9,.1f}" if rate.of else f"{'-':>9}"
-        yield f"{rate.what:{width}}  {share}  ({rate.count:,} of {rate.of:,}) {rate.layer}"
+        yield f"{label:{width}}  {share}  ({rate.count:,} of {rate.of:,}) {safeguard}"
 
 
 @operation("stats", example="waggle stats", show=_format_stats, reads=True)
@@ -66,24 +79,24 @@ def stats(context: Context) -> Stats:
     events = _read_events(space)
     rates = [
         (
-            "conflicting edits",
+            "edits at odds",
             _sum_counts(count_concurrent_edits(db), FACTS.count_concurrent_writes(db)),
-            "both are kept until someone resolves the conflict",
+            "both stay until one settles it",
         ),
         (
-            "tasks claimed twice",
+            "tasks taken by two",
             count_double_claims(events),
-            "`waggle task take --exclusive` checks the ledger",
+            "`waggle task take --exclusive` asks the ledger",
         ),
         (
-            "candidates that lost a dependency",
+            "results that lost what they stood on",
             _count_orphaned_candidates(space, db, events),
-            "the integration branch is rebuilt",
+            "the branch is laid anew",
         ),
         (
             "effects in doubt",
             _count_effects_in_doubt(space, events),
-            "the ledger prevents automatic retries",
+            "the ledger: none runs again by itself",
         ),
     ]
     return Stats(
@@ -177,9 +190,8 @@ def _count_orphaned_candidates(
     }
     dropped |= {item.supersedes for item in candidates if item.supersedes}
     dependency_lists = [item.on for item in candidates if item.on]
-    return sum(not dropped.isdisjoint(dependencies) for dependencies in dependency_lists), len(
-        dependency_lists
-    )
+    orphaned = sum(not dropped.isdisjoint(dependencies) for dependencies in dependency_lists)
+    return orphaned, len(dependency_lists)
 
 
 def _count_effects_in_doubt(space: LocalSpace, events: Iterable[_LogEvent]) -> tuple[int, int]:

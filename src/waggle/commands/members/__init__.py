@@ -1,1 +1,6 @@
-"""Commands for membership (`heartbeat`) and for deciding whose logs are accepted (`trust`)."""
+"""Commands for agents and devices.
+
+heartbeat  lets agents join, send heartbeats and leave
+trust      lists members and records whose logs are accepted
+output     the result type and text output for an agent
+"""

@@ -12,8 +12,7 @@ from waggle.commands.members.output import AgentShape, format_agent, list_agents
 from waggle.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log import statements
-from waggle.state.replicas import Replica
-from waggle.state.replicas import list_replicas as known_members
+from waggle.state.replicas import Replica, list_replicas
 from waggle.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
 from waggle.utils.text import (
@@ -127,13 +126,13 @@ def members(context: Context) -> MemberList:
 
     Shows how much of each device's log is accepted, and why.
     """
-    replicas = sorted(known_members(context.space), key=lambda item: (not item.own, item.replica))
+    replicas = sorted(list_replicas(context.space), key=lambda item: (not item.own, item.replica))
     agents = [_update_last_seen(context, item) for item in list_agents(context)]
     return MemberList(members=[_build_member_model(item) for item in replicas], agents=agents)
 
 
 def _update_last_seen(context: Context, agent: AgentShape) -> AgentShape:
-    """Update an expired agent's last activity from its log entries, which also show life."""
+    """Update an expired agent's last activity from its log entries, which also show that it ran."""
     if agent.state != "lapsed":
         return agent
     links = context.space.get_accepted_entries().read_latest(agent.replica, RECENT_ENTRIES)
@@ -192,7 +191,7 @@ def _resolve_replica(context: Context, text: str) -> str:
     normalize_id_prefix(prefix)
     matches = [
         member.replica
-        for member in known_members(context.space)
+        for member in list_replicas(context.space)
         if member.replica.startswith(prefix)
     ]
     hint = (
@@ -254,7 +253,7 @@ def _record_trust_decision(
         ) from error
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
-    (member,) = (item for item in known_members(space) if item.replica == body.replica)
+    (member,) = (item for item in list_replicas(space) if item.replica == body.replica)
     own_operators = frozenset(space.config.operators)
     operator_pending = include_operator and not trust.get_delegated_operators(
         space.refresh_view(), own_operators

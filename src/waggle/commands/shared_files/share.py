@@ -10,7 +10,7 @@ from typing import Annotated
 
 from waggle.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.commands.operation import LimitOpt, arg, operation, opt
-from waggle.commands.shared_files import claude_memory as memory
+from waggle.commands.shared_files import claude_memory
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.errors import WaggleError
 from waggle.onboarding.claude_memory import MEMORY_DIR
@@ -98,9 +98,9 @@ def share(
     for path in () if stop else relative_paths:
         _check_shareable(context, path)
     if claude:
-        memory.check_settings(context)
+        claude_memory.check_settings(context)
     if claude and not stop:
-        memory.start_sharing(context)
+        claude_memory.start_sharing(context)
     with closing(VersionStore(context.space.store_dir)) as known_texts:
         for path in relative_paths:
             if not stop:
@@ -113,7 +113,7 @@ def share(
                 )
         items = known_texts.list_shared_paths()
     if claude and stop:
-        memory.stop_sharing(context)
+        claude_memory.stop_sharing(context)
     sync_shared_files(context, wait_until_stable=True)
     return SharedItems(items=tuple(items), node=is_daemon_running(context.space.store_dir))
 

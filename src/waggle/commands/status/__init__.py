@@ -1,1 +1,9 @@
-"""Commands that summarize the current state: `status` for people and `prime` for agents."""
+"""Commands that summarize the current state.
+
+status          the `status` command, for people
+prime           the `prime` command, for agents
+token_budget    truncates `prime`'s output to a number of tokens
+summary         queries that both commands use
+attention       collects what needs the user's attention
+race_questions  finds unanswered questions of agents in races
+"""

@@ -28,7 +28,7 @@ from waggle.state import runs, task_lists
 from waggle.state.facts import FACTS, Fact
 from waggle.state.fields import get_result_candidate
 from waggle.state.registers import Register
-from waggle.state.replicas import list_replicas as known_members
+from waggle.state.replicas import list_replicas
 from waggle.state.tasks import read_task_fields
 from waggle.store.quarantine import list_quarantined
 from waggle.testrunner.differential import OpenQuestion
@@ -240,10 +240,9 @@ def _list_effect_requests(context: Context) -> Iterator[Need]:
     for request in requests.iter_open_requests(context.space):
         if requests.is_approved(context.space, request.id) is None:
             command_line = " ".join((request.body.offer, *request.body.values))
-            until = f"until {format_epoch_ms(request.until_ms)}"
             reason = (
                 f"{format_writer(request.by, context.space.replica)} requests {command_line}, "
-                f"valid {until}"
+                f"valid until {format_epoch_ms(request.until_ms)}"
             )
             yield Need(kind="effect", of=request.id, title=request.body.effect, why=reason)
 
@@ -278,7 +277,7 @@ def _list_task_conflicts(context: Context) -> Iterator[Need]:
 
 
 def _list_member_problems(context: Context) -> Iterator[Need]:
-    for member in known_members(context.space):
+    for member in list_replicas(context.space):
         if member.forked == "open":
             reason = "its log has forked, because a copy of its store was used"
             yield Need(

@@ -7,11 +7,8 @@ executed.
 
 from __future__ import annotations
 
-import json
-import re
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import zip_longest
 
 from msgspec.structs import replace
 
@@ -21,6 +18,12 @@ from waggle.commands.operation import Tool, encode_result, operation
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status import summary
 from waggle.commands.status.summary import OpenCandidate
+from waggle.commands.status.token_budget import (
+    Section,
+    estimate_max_tokens,
+    format_omitted_count,
+    truncate_sections,
+)
 from waggle.commands.tasks.output import (
     ClaimedTask,
     list_claimable_tasks,
@@ -33,96 +36,8 @@ from waggle.state.facts import FACTS
 from waggle.state.tasks import Task
 from waggle.sync.replication_status import load_remote_statuses
 from waggle.utils.model import Model
-from waggle.utils.text import format_epoch_ms, quote_untrusted, shorten_id
+from waggle.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
 from waggle.view import trust
-
-# --- budget --------------------------------------------------------------------------------------
-# Truncates text to a token budget: by whole lines, deterministically, with a count of the rest.
-#
-# Tokens are estimated without a tokenizer, erring on the high side. Current byte-level tokenizers
-# first split text into words, groups of at most three digits, and other symbols (see the patterns
-# of `cl100k_base` and `o200k_base` in
-# https://github.com/openai/tiktoken/blob/main/tiktoken_ext/openai_public.py), and never produce
-# more tokens for a piece than it has bytes. So three digits count as one token, as does a symbol,
-# each non-ASCII byte, and a space that is not followed by an ASCII letter or symbol. Three letters
-# count as two tokens. That overestimates English more than twofold, and still covers an attacker
-# who writes random letters to fill the context. A test measures both.
-
-_TOKEN_PIECE = re.compile(
-    r"(?P<word>[A-Z]?[a-z]+|[A-Z]+)|(?P<number>[0-9]+)|(?P<joined> (?=[!-/:-~]))"
-    r"|(?P<space>[ \t]+)|(?P<sign>.)",
-    re.DOTALL,
-)
-
-
-def estimate_max_tokens(text: str) -> int:
-    """Return an upper bound for the number of tokens in `text`, as explained above."""
-    return sum(_estimate_piece_tokens(piece) for piece in _TOKEN_PIECE.finditer(text))
-
-
-def _estimate_piece_tokens(piece: re.Match[str]) -> int:
-    length = piece.end() - piece.start()
-    match piece.lastgroup:
-        case "word":
-            return -(-2 * length // 3)
-        case "number":
-            return -(-length // 3)
-        case "joined":
-            return 0
-        case "space":
-            return 1
-        case _:
-            return len(piece[0].encode(errors="surrogatepass"))
-
-
-class Section(Model, frozen=True, kw_only=True):
-    """The lines about one topic, the most important first."""
-
-    name: str
-    lines: tuple[str, ...]
-    total: int
-    """The total number of items. `lines` may hold only the first ones."""
-    more: str
-    """The command that shows all of them."""
-
-
-def estimate_line_tokens(line: str) -> int:
-    """Return an upper bound for the tokens of `line`, as text or as a JSON string."""
-    return estimate_max_tokens(json.dumps(line, ensure_ascii=False)) + 2
-
-
-def truncate_sections(sections: Sequence[Section], budget: int) -> list[Section]:
-    """Return `sections` with as many lines as fit into `budget` tokens.
-
-    Lines are added round-robin: the first of each section, then the second, and so on. The first
-    line that does not fit ends this, so a larger budget never shows less. The caller must subtract
-    the surrounding text from the budget.
-    """
-    rounds = zip_longest(*(section.lines for section in sections))
-    interleaved = (
-        (n, line) for lines in rounds for n, line in enumerate(lines) if line is not None
-    )
-    shown = [0] * len(sections)
-    for n, line in interleaved:
-        budget -= estimate_line_tokens(line)
-        if budget < 0:
-            break
-        shown[n] += 1
-    return [
-        replace(section, lines=section.lines[:n])
-        for section, n in zip(sections, shown, strict=True)
-    ]
-
-
-def format_omitted_count(section: Section, shown: int) -> str:
-    """Return the line that says how many items are not shown."""
-    return f"… {section.total - shown} more: `{section.more}`"
-
-
-# --- sections ------------------------------------------------------------------------------------
-# The sections of `prime`: a few lines on each topic that concerns an agent.
-#
-# Text from other agents is always quoted, kept on one line and truncated.
 
 LINES_MAX = 8
 """The most lines shown per section, if they fit into the budget."""
@@ -130,6 +45,9 @@ _TITLE_BYTES, NAME_BYTES, _TERM_BYTES, _VALUE_BYTES, _NOTE_BYTES = 80, 40, 40, 6
 """Limits in UTF-8 bytes rather than characters, because some characters cost a token per byte."""
 _MAX_VALUES_SHOWN = 2
 """How many values of a conflicting fact are shown."""
+STUCK_SECTION = "waiting without end"
+_SECTION_HEADINGS = {STUCK_SECTION: "permanently blocked"}
+"""Headings for the text output. Programs select sections by name, so the names are fixed."""
 
 
 def build_claims_section(
@@ -171,11 +89,11 @@ def _format_resume_hint(db: sqlite3.Connection, replica: str, task: str) -> str:
 
 def build_race_section(db: sqlite3.Connection, replica: str, task: Task) -> Section:
     """Return the task of an agent in a race, and how to submit its work."""
+    title = quote_untrusted(task.body.title, _TITLE_BYTES)
     return Section(
         name="your task",
         lines=(
-            f"{shorten_id(task.id)} "
-            f"{quote_untrusted(task.body.title, _TITLE_BYTES)}{_format_resume_hint(db, replica, task.id)}",
+            f"{shorten_id(task.id)} {title}{_format_resume_hint(db, replica, task.id)}",
             "complete it: your working tree is submitted and tested when you exit",
         ),
         total=2,
@@ -191,7 +109,8 @@ def build_ready_section(
         name="ready to take",
         lines=tuple(
             f"{shorten_id(task.id)} p{task.body.priority} "
-            f"{quote_untrusted(task.body.title, _TITLE_BYTES)}{_format_resume_hint(db, replica, task.id)}"
+            f"{quote_untrusted(task.body.title, _TITLE_BYTES)}"
+            f"{_format_resume_hint(db, replica, task.id)}"
             for task in tasks
         ),
         total=total,
@@ -214,7 +133,7 @@ def build_stuck_section(context: Context) -> Section:
             f"`{show_command}`"
         )
     return Section(
-        name="permanently blocked",
+        name=STUCK_SECTION,
         lines=tuple(lines),
         total=task_lists.count_stuck(db),
         more="waggle task list",
@@ -265,7 +184,7 @@ def build_task_conflicts_section(db: sqlite3.Connection) -> Section:
         name="tasks in conflict",
         lines=tuple(
             f"{shorten_id(task.id)} {quote_untrusted(task.body.title, _TITLE_BYTES)}: "
-            f"{task.conflicts} fields"
+            f"{format_count(task.conflicts, 'field')}"
             for task in tasks
         ),
         total=task_lists.count_conflicts(db),
@@ -305,8 +224,8 @@ def build_clock_skew_section(db: sqlite3.Connection) -> Section:
     """Return a warning if entries are hidden because they are ahead of this device's clock."""
     device_count = sum(scan.wake_timestamp > 0 for scan in trust.load_scans(db).values())
     line = (
-        f"the logs of {device_count} devices are ahead of this device's clock: ask the user which "
-        "clock is right"
+        f"entries from {format_count(device_count, 'device')} are ahead of this device's clock: "
+        "ask the user which clock is right"
     )
     return Section(
         name="not shown", lines=(line,), total=int(device_count > 0), more="waggle members"
@@ -340,7 +259,7 @@ def _format_prime(result: Prime) -> Iterator[str]:
     location = f"device {shorten_id(result.replica)}, space {result.space}"
     yield f"you: {result.agent} ({result.state}), {location}"
     for section in result.sections:
-        yield f"{section.name}:"
+        yield f"{_SECTION_HEADINGS.get(section.name, section.name)}:"
         yield from (f"  {line}" for line in section.lines)
         if len(section.lines) < section.total:
             yield f"  {format_omitted_count(section, len(section.lines))}"

@@ -162,8 +162,8 @@ def status(context: Context) -> StatusShape:
         for kind in ("held", "unpushed", "refused")
         for item in get_private_ref_patterns(kind, space.name)
     ]
-    some = may_have_refs(space.repository.common_dir, *patterns)  # Usually there are none.
-    refs = space.objects.refs.list_refs(*patterns) if some else {}
+    has_refs = may_have_refs(space.repository.common_dir, *patterns)  # Usually there are none.
+    refs = space.objects.refs.list_refs(*patterns) if has_refs else {}
     remotes = _list_remotes(space, head)
     acknowledged = {
         replica: min(item.seq, head)
@@ -271,7 +271,7 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
             location = "only on this device"
         yield f"  {part.first}-{part.last}: {location}"
     if result.unsealed:
-        yield f"  {result.unsealed} of them are not in git yet (`waggle sync` commits and pushes)"
+        yield f"  {result.unsealed} not in git yet (`waggle sync` commits and pushes)"
     other_counts = [
         count for replica, count in result.admitted.items() if replica != result.replica
     ]
@@ -288,7 +288,9 @@ def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
     for remote in remotes[:ROWS_MAX]:
         state = f", synced {remote.synced}" if remote.synced else ""
         error = f", then {remote.trouble}: `waggle sync`" if remote.trouble else ""
-        progress = f"{remote.own} local entries" if remote.takes else "fetch only"
+        progress = (
+            f"has {format_count(remote.own, 'local entry')}" if remote.takes else "fetch only"
+        )
         yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}{error}"
     if len(remotes) > ROWS_MAX:
         yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"
@@ -341,9 +343,10 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
         yield f"agents: {counts}: `waggle members`"
     if result.held:
-        yield f"quarantined: {result.held} entries may contain secrets: `waggle held`"
+        quarantined = format_count(result.held, "entry")
+        yield f"quarantined: {quarantined} may contain secrets: `waggle held`"
     if result.unpushed:
-        withheld = format_count(result.unpushed, "result")
+        withheld = format_count(result.unpushed, "candidate")
         yield f"not sent: {withheld} based on unpushed commits: `waggle sync`"
     if result.refused:
         yield (

@@ -1,1 +1,5 @@
-"""Commands that render the state as Markdown files and import an edited QUEUE.md."""
+"""Commands for Markdown files. The format of QUEUE.md is in `waggle.taskfile`.
+
+render        writes QUEUE.md, FACTS.md and MEMBERS.md
+import_tasks  turns the edits in a task file into log entries
+"""

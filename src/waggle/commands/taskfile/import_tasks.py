@@ -19,22 +19,7 @@ from waggle.agents import prompts
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import arg, operation, opt
-from waggle.commands.taskfile import snapshot
-from waggle.commands.taskfile.file import (
-    QueueFile,
-    index_refusal_reasons,
-    parse_queue_file,
-    rewrite_queue_text,
-)
 from waggle.commands.taskfile.render import QUEUE_FILE
-from waggle.commands.taskfile.snapshot import (
-    EditedLine,
-    NewLine,
-    QueueEdits,
-    QueueSnapshot,
-    RefusedLine,
-    RenderedLine,
-)
 from waggle.commands.tasks.claims import LEASE_S
 from waggle.commands.tasks.edit import TaskAddRequest, build_task_body
 from waggle.errors import EXIT_PARTIAL, WaggleError
@@ -46,16 +31,28 @@ from waggle.state.claims import TaskClaim, TaskRelease
 from waggle.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.store.journal import Written
 from waggle.taskfile import header
+from waggle.taskfile.diff import (
+    EditedLine,
+    NewLine,
+    QueueEdits,
+    RefusedLine,
+    diff_against_snapshot,
+)
 from waggle.taskfile.document import ParsedDocument, TaskEntry, parse_document
+from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine
+from waggle.taskfile.queue_file import (
+    QueueFile,
+    index_refusal_reasons,
+    parse_queue_file,
+    rewrite_queue_text,
+)
+from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line, shorten_id
-from waggle.workqueue.duplicate_tasks import read_import_keys
 
 LINE_ERROR_CODES = frozenset({"invalid", "limit", "held", "not_found", "ambiguous", "not_allowed"})
 """Errors that affect only one line."""
-
-
 NOTES_SEPARATOR = "\n\nBelow it in the list stands:\n\n"
 """Separates a task's title from its notes in the prompt. Stored prompts are matched on it."""
 BATCH_SIZE = 500
@@ -136,8 +133,8 @@ def import_queue_file(
             "Create one with `waggle render DIR`, then edit DIR/QUEUE.md.",
         )
     ensure_store(context)
-    existing = parse_queue_file(context, path, text) or _parse_foreign_file(path, text)
-    changes = snapshot.diff_against_snapshot(existing.snapshot, existing.layout)
+    existing = parse_queue_file(context.space, path, text) or _parse_foreign_file(path, text)
+    changes = diff_against_snapshot(existing.snapshot, existing.layout)
     if strict and not (existing.snapshot.rows or existing.snapshot.whole):
         _check_renumbering_is_safe(path, changes.refused)
     importer = _QueueImporter(context, existing.key, existing.snapshot.numbers, test)
@@ -151,7 +148,7 @@ def import_queue_file(
     if rendered:
         lines = {**changes.task_by_line, **importer.lines}
         header.write_if_changed(
-            path, rewrite_queue_text(context, existing, lines, index_refusal_reasons(refused))
+            path, rewrite_queue_text(context.space, existing, lines, index_refusal_reasons(refused))
         )
     return Imported(
         added=importer.added,
@@ -216,7 +213,7 @@ class _QueueImporter:
         tests: tuple[str, ...] = (),
     ) -> None:
         """Initialize the import of `rendering`. `tests` apply to new lines without their own."""
-        self.call = context
+        self.context = context
         self.rendering = rendering
         self.tests = tests
         self.tasks = dict(numbers)
@@ -254,7 +251,7 @@ class _QueueImporter:
 
     def update_prompts(self, parsed: ParsedDocument, task_by_line: Mapping[int, str]) -> None:
         """Add the notes below each task's line to the task's prompt."""
-        lines, db = {**task_by_line, **self.lines}, self.call.space.refresh_view()
+        lines, db = {**task_by_line, **self.lines}, self.context.space.refresh_view()
         tasks_by_id = {item.id: item for item in tasks.list_tasks_by_id(db, lines.values())}
         new_ids, updates = set(self.added), list[tuple[TaskEntry, str, str, Draft]]()
         for entry in parsed.entries:
@@ -264,9 +261,8 @@ class _QueueImporter:
             prompt, notes = task.body.prompt, parsed.get_notes(entry.item)
             full_prompt = f"{task.body.title}{NOTES_SEPARATOR}{notes}" if notes else ""
             stored_prompt = prompts.truncate_for_entry(full_prompt)
-            if stored_prompt == prompt or (
-                prompt and NOTES_SEPARATOR not in prompt
-            ):  # It has a prompt of its own.
+            has_own_prompt = bool(prompt) and NOTES_SEPARATOR not in prompt
+            if stored_prompt == prompt or has_own_prompt:
                 continue
             over = tuple(item.id for item in tasks.read_task_fields(db, task.id)["prompt"].heads)
             body = TaskEdit(task=task.id, over=over, prompt=stored_prompt)
@@ -278,16 +274,17 @@ class _QueueImporter:
             writes = self._try_append_batch([draft for *_, draft in batch])
             for number, (entry, task_id, full_prompt, draft) in enumerate(batch):
                 with self._catch_line_errors(entry.number, entry.item.text):
-                    item = (
-                        writes[number] if writes else self.call.space.append(draft, self.call.agent)
+                    self.last_write = (
+                        writes[number]
+                        if writes
+                        else self.context.space.append(draft, self.context.agent)
                     )
-                    self.last_write = item
-                    prompts.cache_long_prompt(self.call.space, task_id, full_prompt)
+                    prompts.cache_long_prompt(self.context.space, task_id, full_prompt)
                     self.reprompted += [] if task_id in new_ids else [task_id]
 
     def _find_imported_elsewhere(self) -> dict[str, str]:
         """Return the tasks that other devices created by importing the same file."""
-        space, key_prefix = self.call.space, self._build_key("add ")
+        space, key_prefix = self.context.space, self._build_key("add ")
         lines = read_import_keys(space, space.updater.get_log_ends().keys() - {space.replica})
         return {
             key.removeprefix(key_prefix): task
@@ -306,7 +303,7 @@ class _QueueImporter:
 
     def _append_entry(self, body: Body, key_suffix: str, by: Agent | None = None) -> Written:
         draft = Draft(body=body, key=self._build_key(key_suffix))
-        self.last_write = self.call.space.append(draft, by or self.call.agent)
+        self.last_write = self.context.space.append(draft, by or self.context.agent)
         return self.last_write
 
     def _build_key(self, key_suffix: str) -> str:
@@ -343,7 +340,7 @@ class _QueueImporter:
             assignee=line.agent or None,
         )
         draft = Draft(
-            body=build_task_body(self.call, request), key=self._build_key(f"add {key_suffix}")
+            body=build_task_body(self.context, request), key=self._build_key(f"add {key_suffix}")
         )
         self._pending.append((new_line, draft, key_suffix))
         self._pending_numbers.add(line.seq)
@@ -362,14 +359,16 @@ class _QueueImporter:
         for number, (new_line, draft, key_suffix) in enumerate(pending):
             with self._catch_line_errors(new_line.number, new_line.source_text):
                 self.last_write = (
-                    writes[number] if writes else self.call.space.append(draft, self.call.agent)
+                    writes[number]
+                    if writes
+                    else self.context.space.append(draft, self.context.agent)
                 )
                 self._finish_added_task(new_line, self.last_write.id, key_suffix)
 
     def _try_append_batch(self, drafts: Sequence[Draft]) -> list[Written]:
         """Append `drafts` atomically; return an empty list if any is refused."""
         try:
-            return self.call.space.append_all(drafts, self.call.agent) if drafts else []
+            return self.context.space.append_all(drafts, self.context.agent) if drafts else []
         except WaggleError as error:
             if error.code not in LINE_ERROR_CODES:
                 raise
@@ -429,7 +428,7 @@ class _QueueImporter:
 
     def _release_claims(self, row: RenderedLine, key_suffix: str) -> None:
         """Release the claims of this replica's agents. Other replicas' cannot be released."""
-        own_prefix = f"{self.call.space.replica}/"
+        own_prefix = f"{self.context.space.replica}/"
         claims_by_agent: dict[str, list[str]] = {}
         for claim, writer in row.claims.items():
             if writer.startswith(own_prefix):

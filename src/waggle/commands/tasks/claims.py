@@ -24,7 +24,7 @@ from waggle.log.entry import format_writer
 from waggle.space import Draft
 from waggle.state import claims, tasks
 from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
-from waggle.state.fields import read_write_ids as written_to
+from waggle.state.fields import read_write_ids
 from waggle.state.task_entries import SUPERSEDED_MAX
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
@@ -180,7 +180,7 @@ def _reserve_in_ledger(
     db, first_taken = context.space.refresh_view(), None
     reserver = task_locks.TaskReserver(context.space, context.writer)
     for task in requested or list_claimable_tasks(context):
-        is_ours, reservation = reserver.reserve(task.id, lease_s, written_to(db, task.id))
+        is_ours, reservation = reserver.reserve(task.id, lease_s, read_write_ids(db, task.id))
         if is_ours:
             return True, task, reservation
         if not reservation.ended:

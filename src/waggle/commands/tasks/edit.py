@@ -28,7 +28,6 @@ from waggle.log.entry import Body
 from waggle.log.line import validate_name
 from waggle.ranking import candidates
 from waggle.state import cycles
-from waggle.state import tasks as task_set
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
@@ -39,7 +38,15 @@ from waggle.state.task_entries import (
     TaskEdit,
     TaskRemove,
 )
-from waggle.state.tasks import Task, TaskAdd, WorkPaths, find_task, read_work_paths
+from waggle.state.tasks import (
+    Task,
+    TaskAdd,
+    WorkPaths,
+    find_task,
+    list_visible_tasks,
+    read_task_fields,
+    read_work_paths,
+)
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
@@ -233,7 +240,7 @@ def _format_task_summaries(result: TaskList) -> Iterator[str]:
 def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
     """List tasks, newest first."""
     db = context.space.refresh_view()
-    listed_tasks = task_set.list_visible_tasks(db, limit or -1)
+    listed_tasks = list_visible_tasks(db, limit or -1)
     return TaskList(
         tasks=[
             output.build_task_model(task, candidates.count_for_task(db, task.id))
@@ -299,7 +306,7 @@ def _write_task(
     return TaskWritten(
         entry=written.id,
         task=output.build_task_row(context, task),
-        conflicts=output.list_conflicts(task_set.read_task_fields(db, task.id)),
+        conflicts=output.list_conflicts(read_task_fields(db, task.id)),
         cycle=cycles.find_cycle_through(db, task.id),
     )
 

@@ -15,8 +15,8 @@ from waggle.log.entry import format_writer
 from waggle.ranking import candidates
 from waggle.ranking.verdicts import Verdict
 from waggle.state import claims, cycles, task_lists, tasks
-from waggle.state import fields as task_fields
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.fields import get_result_candidate
 from waggle.state.task_entries import State
 from waggle.state.task_lists import Needed
 from waggle.state.tasks import Task
@@ -213,7 +213,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         yield f"dependency cycle: {output.format_cycle(result.cycle)}"
     yield from output.format_conflicts(result.conflicts)
     yield from output.format_similar_tasks(result.similar)
-    yield f"to replace the values shown: --supersedes {result.task.seen}"
+    yield f"to overwrite the values shown, edit with --supersedes {result.task.seen}"
 
 
 @operation(
@@ -241,13 +241,13 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     best = _find_best_candidate(
         context,
         resolved_task.id,
-        (queue_task and queue_task.result) or task_fields.get_result_candidate(fields),
+        (queue_task and queue_task.result) or get_result_candidate(fields),
     )
     return TaskDetail(
         task=output.build_task_row(context, resolved_task),
         prompt=resolved_task.prompt,
         note=str(fields["note"].latest_head.decoded_value),
-        result=task_fields.get_result_candidate(fields),
+        result=get_result_candidate(fields),
         conflicts=output.list_conflicts(fields),
         claims=[
             ClaimShape(id=claim.id, by=claim.by, until=format_epoch_ms(claim.ends_ms))

@@ -12,10 +12,15 @@ from waggle.commands.context import Context
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
 from waggle.state import claims, task_lists, tasks
-from waggle.state import fields as task_fields
 from waggle.state.claims import Claim, TaskRelease
 from waggle.state.duplicate_titles import Similar
-from waggle.state.fields import Fields, FieldWrite
+from waggle.state.fields import (
+    Fields,
+    FieldWrite,
+    find_edits_surviving_removal,
+    list_current_writes,
+    read_write_ids,
+)
 from waggle.state.registers import Register
 from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
 from waggle.state.task_lists import Needed
@@ -207,7 +212,7 @@ def _query_task_row(
 
 
 def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
-    unseen_edits = task_fields.find_edits_surviving_removal(db, task.id, fields)
+    unseen_edits = find_edits_surviving_removal(db, task.id, fields)
     if unseen_edits:
         editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
         yield f"not removed: the removal did not include an edit by {editors}"
@@ -254,7 +259,7 @@ def format_unblock_hints(
 
 def build_seen_token(fields: Fields) -> str:
     """Return a token that names every write that is current in some field."""
-    return ",".join(head.id[:SEEN_ID_CHARS] for head in task_fields.list_current_writes(fields))
+    return ",".join(head.id[:SEEN_ID_CHARS] for head in list_current_writes(fields))
 
 
 def list_conflicts(fields: Fields) -> list[ConflictShape]:
@@ -299,7 +304,7 @@ def select_superseded_writes(
     several.
     """
     fields, writer = tasks.read_task_fields(context.space.refresh_view(), task), context.writer
-    write_ids = task_fields.read_write_ids(context.space.refresh_view(), task)
+    write_ids = read_write_ids(context.space.refresh_view(), task)
     arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
     include_all, named_ids = "all" in arguments, set()
     for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
@@ -355,10 +360,8 @@ def list_lost_claims(context: Context) -> list[Lost]:
 def format_task_row(task: TaskRow) -> Iterator[str]:
     annotations = [f"[{label}]" for label in task.labels]
     if task.waits:
-        annotations.append(
-            "waits for "
-            f"{format_truncated_list([shorten_id(other.id) for other in task.waits], MAX_BLOCKERS_SHOWN)}"
-        )
+        blockers = [shorten_id(dependency.id) for dependency in task.waits]
+        annotations.append(f"waits for {format_truncated_list(blockers, MAX_BLOCKERS_SHOWN)}")
     if task.assignee:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
     if task.review:

@@ -9,10 +9,8 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, structs
 
-from waggle.commands.context import Context
-from waggle.commands.taskfile import snapshot as queue
-from waggle.commands.taskfile.snapshot import QueueSnapshot, RefusedLine, RenderedLine
 from waggle.errors import WaggleError
+from waggle.space import LocalSpace
 from waggle.state import tasks
 from waggle.state.duplicate_titles import (
     SIMILARITY_PERCENT_MIN,
@@ -21,7 +19,7 @@ from waggle.state.duplicate_titles import (
 )
 from waggle.state.tasks import Task
 from waggle.taskfile import header
-from waggle.taskfile import line as queue_line
+from waggle.taskfile.diff import RefusedLine, diff_against_snapshot
 from waggle.taskfile.document import (
     END_MARKER,
     REFUSED_SECTION,
@@ -32,9 +30,16 @@ from waggle.taskfile.document import (
     render_new_document,
     rewrite_document,
 )
+from waggle.taskfile.import_keys import find_replacement_tasks
+from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
-from waggle.workqueue.duplicate_tasks import find_replacement_tasks
+from waggle.taskfile.rows import build_task_row, collect_rows
+from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
 
+HEADER_HINT = (
+    "edit this file, then run `waggle import FILE`: a new `- ` line adds a task, a changed line "
+    "edits it, and a deleted line removes it"
+)
 _BULLETS_MARKER = "a new `- ` line"
 """The part of the header that shows that task lines have bullets."""
 
@@ -50,7 +55,7 @@ class QueueFile(Struct, frozen=True, kw_only=True):
     layout: ParsedDocument
 
 
-def parse_queue_file(context: Context, path: str, text: str) -> QueueFile | None:
+def parse_queue_file(space: LocalSpace, path: str, text: str) -> QueueFile | None:
     """Parse a QUEUE.md that waggle rendered; return None for any other file.
 
     Raises `not_found` if it lists a task that this store does not know.
@@ -58,38 +63,33 @@ def parse_queue_file(context: Context, path: str, text: str) -> QueueFile | None
     rendered = header.parse_rendered_file(text)
     if rendered is None or rendered.name != "queue":
         return None
-    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
+    snapshot = load_snapshot(space.store_dir, space.name, rendered.digest)
     bullets = _BULLETS_MARKER in text if snapshot is None else snapshot.bullets
     parsed = parse_document(text, bullets=bullets)
     if snapshot is None:
-        snapshot = _reconstruct_snapshot(context, path, parsed, edited=rendered.is_edited)
+        snapshot = _reconstruct_snapshot(space, path, parsed, edited=rendered.is_edited)
     key = f"{rendered.digest} {rendered.state or snapshot.state}"
     return QueueFile(path=path, text=text, key=key, snapshot=snapshot, layout=parsed)
 
 
-def render_queue_text(context: Context, path: str) -> str:
+def render_queue_text(space: LocalSpace, path: str) -> str:
     """Return the up-to-date text of QUEUE.md; raise `would_lose` if it has unimported edits."""
     text = header.read_text_file(path)
     if text is None:
-        return rewrite_queue_text(context, None, {}, {})
+        return rewrite_queue_text(space, None, {}, {})
     rendered = header.parse_rendered_file(text)
     if rendered is None:
         raise build_foreign_file_error(path)
-    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
-    has_user_text = (
-        END_MARKER in text
-        or f"## {REFUSED_SECTION}" in text
-        or re.search(r"^[ \t]", text, re.MULTILINE)
-    )
-    is_only_generated = (
-        text.startswith(header.MARK) and not has_user_text
-    )  # Users' notes are indented.
+    snapshot = load_snapshot(space.store_dir, space.name, rendered.digest)
+    has_indented_notes = re.search(r"^[ \t]", text, re.MULTILINE)
+    has_user_text = END_MARKER in text or f"## {REFUSED_SECTION}" in text or has_indented_notes
+    is_only_generated = text.startswith(header.MARK) and not has_user_text
     if snapshot and is_only_generated and not rendered.is_edited:
-        return rewrite_queue_text(context, None, {}, {})
-    existing = parse_queue_file(context, path, text)
+        return rewrite_queue_text(space, None, {}, {})
+    existing = parse_queue_file(space, path, text)
     if existing is None:
         raise build_foreign_file_error(path)
-    changes = queue.diff_against_snapshot(existing.snapshot, existing.layout)
+    changes = diff_against_snapshot(existing.snapshot, existing.layout)
     if rendered.is_edited and (
         changes.adds or changes.edits or changes.removals or changes.refused
     ):
@@ -99,7 +99,7 @@ def render_queue_text(context: Context, path: str) -> str:
             f"Import the edits first: `waggle import {shlex.quote(path)}`.",
         )
     return rewrite_queue_text(
-        context, existing, changes.task_by_line, index_refusal_reasons(changes.refused)
+        space, existing, changes.task_by_line, index_refusal_reasons(changes.refused)
     )
 
 
@@ -109,7 +109,7 @@ def index_refusal_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
 
 
 def rewrite_queue_text(
-    context: Context,
+    space: LocalSpace,
     existing: QueueFile | None,
     task_by_line: Mapping[int, str],
     refused: RefusalReasons,
@@ -119,10 +119,10 @@ def rewrite_queue_text(
     `task_by_line` has the task of each recognized line, and `refused` the reasons for the others.
     """
     entries = existing.layout.entries if existing else ()
-    removed_ids = {item.id for item in tasks.list_removed_tasks(context.space.refresh_view())} & {
+    removed_ids = {item.id for item in tasks.list_removed_tasks(space.refresh_view())} & {
         *task_by_line.values()
     }
-    replacements = find_replacement_tasks(context.space, removed_ids)
+    replacements = find_replacement_tasks(space, removed_ids)
     task_by_line = {number: replacements.get(task, task) for number, task in task_by_line.items()}
     pinned = {
         task_by_line[item.number]
@@ -133,24 +133,24 @@ def rewrite_queue_text(
     annotated = {
         task for number, task in task_by_line.items() if number in lines_with_notes
     } - pinned
-    sheet, snapshot = queue.collect_rows(context, pinned, annotated)
+    content, snapshot = collect_rows(space, pinned, annotated)
     parts = (
-        rewrite_document(existing.layout, sheet, task_by_line, refused)
+        rewrite_document(existing.layout, content, task_by_line, refused)
         if existing
-        else render_new_document(sheet)
+        else render_new_document(content)
     )
     admitted = sorted(
-        (replica, head.id) for replica, head in context.space.view.get_accepted_heads().items()
+        (replica, head.id) for replica, head in space.view.get_accepted_heads().items()
     )
     snapshot = structs.replace(snapshot, state=header.compute_digest("state", repr(admitted)))
-    return _finish_rendering(context, parts, snapshot)
+    return _finish_rendering(space, parts, snapshot)
 
 
-def _finish_rendering(context: Context, parts: DocumentParts, snapshot: QueueSnapshot) -> str:
-    text = header.add_header("queue", parts.after, queue.HEADER_HINT, parts.before, snapshot.state)
+def _finish_rendering(space: LocalSpace, parts: DocumentParts, snapshot: QueueSnapshot) -> str:
+    text = header.add_header("queue", parts.after, HEADER_HINT, parts.before, snapshot.state)
     rendered = header.parse_rendered_file(text)
     assert rendered is not None  # noqa: S101 - the header was just added
-    queue.save_snapshot(context.space.store_dir, context.space.name, rendered.digest, snapshot)
+    save_snapshot(space.store_dir, space.name, rendered.digest, snapshot)
     return text
 
 
@@ -165,11 +165,8 @@ def build_foreign_file_error(path: str) -> WaggleError:
     )
 
 
-# --- files rendered by another clone -------------------------------------------------------------
-
-
 def _reconstruct_snapshot(
-    context: Context, path: str, parsed: ParsedDocument, *, edited: bool
+    space: LocalSpace, path: str, parsed: ParsedDocument, *, edited: bool
 ) -> QueueSnapshot:
     """Infer the snapshot of a file that another clone rendered and that arrived through git.
 
@@ -177,20 +174,20 @@ def _reconstruct_snapshot(
     Missing lines are not, because what they were is unknown.
     """
     tasks_by_seq: dict[str, list[Task]] = {}
-    db = context.space.refresh_view()
+    db = space.refresh_view()
     for task in (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db)):
         tasks_by_seq.setdefault(str(task.seq), []).append(task)
     rows: dict[str, RenderedLine] = {}
     for entry in parsed.entries:
         try:
-            line = queue_line.parse_line(entry.item.text)
-        except queue_line.LineError:  # The comparison reports this.
+            line = parse_line(entry.item.text)
+        except LineError:  # The comparison reports this.
             continue
         if not line.seq or entry.is_unmarked:
             continue
         seq, _, replica = line.seq.partition("@")
         numbered = [task for task in tasks_by_seq.get(seq, ()) if task.by.startswith(replica)]
-        matches = _match_by_title(context, numbered, line.title, edited=edited)
+        matches = _match_by_title(space, numbered, line.title, edited=edited)
         if len(matches) != 1:
             raise WaggleError(
                 "not_found",
@@ -200,7 +197,7 @@ def _reconstruct_snapshot(
                 "lines as new tasks, delete the line `<!-- waggle: queue ...`.",
             )
         task, title, entry_id = matches[0]
-        row = queue.build_task_row(context, task)
+        row = build_task_row(db, task)
         if edited:
             _check_attributes_match(path, entry.number, line, row.line)
         state = line.state if task.state != "open" else "open"
@@ -213,40 +210,43 @@ def _reconstruct_snapshot(
 
 
 def _match_by_title(
-    context: Context, numbered: Iterable[Task], title: str, *, edited: bool
+    space: LocalSpace, numbered: Iterable[Task], title: str, *, edited: bool
 ) -> list[tuple[Task, str, str]]:
     """Return the tasks that ever had `title`, each with the entry that set it.
 
     In an `edited` file the title may have been reworded, so similar titles are the fallback.
     """
     title_histories = [
-        (task, tasks.read_title_history(context.space.refresh_view(), task)) for task in numbered
+        (task, tasks.read_title_history(space.refresh_view(), task)) for task in numbered
     ]
     exact = [
-        (task, item, entry)
+        (task, old_title, entry)
         for task, titles in title_histories
-        for item, entry in titles.items()
-        if normalize_markdown(item) == normalize_markdown(title)
+        for old_title, entry in titles.items()
+        if normalize_markdown(old_title) == normalize_markdown(title)
     ]
     if exact or not edited:
-        return [item for item in exact if item[0].visible] or exact
+        return [match for match in exact if match[0].visible] or exact
     title_trigrams = extract_trigrams(title)
     scored = [
-        (compute_jaccard_percent(title_trigrams, extract_trigrams(item)), task, item, entry)
+        (
+            compute_jaccard_percent(title_trigrams, extract_trigrams(old_title)),
+            task,
+            old_title,
+            entry,
+        )
         for task, titles in title_histories
-        for item, entry in titles.items()
+        for old_title, entry in titles.items()
     ]
     best = max((similarity for similarity, *_ in scored), default=0)
     return [
-        (task, item, entry)
-        for similarity, task, item, entry in scored
+        (task, old_title, entry)
+        for similarity, task, old_title, entry in scored
         if similarity == best >= SIMILARITY_PERCENT_MIN
     ]
 
 
-def _check_attributes_match(
-    path: str, number: int, line: queue_line.QueueLine, current: queue_line.QueueLine
-) -> None:
+def _check_attributes_match(path: str, number: int, line: QueueLine, current: QueueLine) -> None:
     """Raise `invalid` if a line could be either edited or outdated."""
     for name in ("depends", "priority", "labels"):
         before, after = getattr(line, name), getattr(current, name)

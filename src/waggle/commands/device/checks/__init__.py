@@ -1,0 +1,10 @@
+"""The checks that `waggle doctor` runs.
+
+A check's name is the code of its findings, and its docstring is printed when it finds no problem.
+
+findings   the findings that checks yield, and the state of the device that they inspect
+machine    git, disk space and the file system
+store      the settings, journal, key and view
+logs       uncommitted entries, refs, objects and clocks
+leftovers  stale locks, temporary files and worktrees
+"""
