@@ -27,6 +27,7 @@ from waggle import compat, shapes
 from waggle.api import space
 from waggle.api.methods import METHODS, build_signature, to_python_name
 from waggle.cli.click_app import build_root_group
+from waggle.cli.help_topics import TOPIC_NAMES
 from waggle.commands.operation import load_command
 from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 from waggle.log.entry import Body
@@ -43,6 +44,7 @@ def collect_surface() -> set[str]:
     """Return the current public interface."""
     return {
         *_describe_command(build_root_group(), "waggle"),
+        *(f"waggle help {topic}" for topic in TOPIC_NAMES),
         *_describe_errors(),
         *_describe_tools(),
         *_describe_public_names(),
@@ -55,30 +57,33 @@ def _describe_command(command: click.Command, path: str) -> Iterator[str]:
     context = click.Context(command, info_name=path)
     yield path
     positional = [item for item in command.params if isinstance(item, click.Argument)]
-    for parameter in command.params:
-        if isinstance(parameter, click.Argument):
-            repetition = " and more" if parameter.nargs == -1 else ""
-            subject = f"{path} argument {positional.index(parameter) + 1}"
-            yield f"{subject}{repetition}"
-            yield f"{path} {'needs' if parameter.required else 'without'} {subject}"
-        elif isinstance(parameter, click.Option):
-            subject = f"{path} {parameter.opts[0]}"
-            value = "" if parameter.is_flag else " VALUE"
-            repetition = " many times" if parameter.multiple else ""
-            yield from (f"{path} {name}{value}{repetition}" for name in parameter.opts)
-            yield f"{path} {'needs' if parameter.required else 'without'} {parameter.opts[0]}"
-            yield from _describe_default(subject, parameter.default)
-        kind = parameter.type
-        if isinstance(kind, click.Choice):
-            yield from (f"{subject} choice {item}" for item in kind.choices)
-        if isinstance(kind, click.types.FuncParamType):
-            bounds = inspect.getclosurevars(kind.func).nonlocals
-            yield from _describe_bounds(subject, bounds.get("low"), bounds.get("high"))
+    for position, argument in enumerate(positional, 1):
+        subject = f"{path} argument {position}"
+        yield f"{subject}{' and more' if argument.nargs == -1 else ''}"
+        yield f"{path} {'needs' if argument.required else 'without'} {subject}"
+        yield from _describe_type(subject, argument.type)
+    for option in command.params:
+        if isinstance(option, click.Option):
+            value = "" if option.is_flag else " VALUE"
+            repetition = " many times" if option.multiple else ""
+            for flag in option.opts:  # An alias makes the same promises as the first name.
+                yield f"{path} {flag}{value}{repetition}"
+                yield f"{path} {'needs' if option.required else 'without'} {flag}"
+                yield from _describe_default(f"{path} {flag}", option.default)
+                yield from _describe_type(f"{path} {flag}", option.type)
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             subcommand = command.get_command(context, name)
             if subcommand is not None:
                 yield from _describe_command(subcommand, f"{path} {name}")
+
+
+def _describe_type(subject: str, value_type: object) -> Iterator[str]:
+    if isinstance(value_type, click.Choice):
+        yield from (f"{subject} choice {choice}" for choice in value_type.choices)
+    if isinstance(value_type, click.types.FuncParamType):
+        bounds = inspect.getclosurevars(value_type.func).nonlocals
+        yield from _describe_bounds(subject, bounds.get("low"), bounds.get("high"))
 
 
 def _describe_default(subject: str, value: object) -> Iterator[str]:

@@ -69,6 +69,13 @@ def _dispatch(arguments: Sequence[str]) -> int:
         if isinstance(chdir_result, int):
             return chdir_result
         arguments = chdir_result
+    is_verbose = os.environ.get("WAGGLE_VERBOSE", "") not in {"", "0"}
+    while arguments[:1] == ["--verbose"]:  # after the command, it is parsed like any other option
+        is_verbose, arguments = True, arguments[1:]
+    if is_verbose:
+        from waggle.cli.verbose import enable_debug_log
+
+        enable_debug_log()
     # The commands of an agent in a race run outside its sandbox; see broker/server.py.
     broker_path = os.environ.get("WAGGLE_DOOR") or next(
         filter(os.path.exists, BROKER_SOCKET_PATHS), None
@@ -88,38 +95,9 @@ def _dispatch(arguments: Sequence[str]) -> int:
 
         if stdio.is_plain_invocation(arguments[1:]):
             stdio.start_stdio_client()  # answers the client while the remaining modules load
-    else:
-        _load_msgspec()
-    from waggle.cli.main import main as everything
+    from waggle.cli import main as full_cli
 
-    return everything(arguments)
-
-
-def _load_msgspec() -> None:
-    """Import msgspec without its unneeded dependencies, which halves its import time.
-
-    msgspec first looks in `typing_extensions`, if installed, for names that `typing` has had since
-    Python 3.11. No log entry contains a decimal or a UUID, and only `waggle mcp`, which imports
-    msgspec normally, generates schemas.
-    """
-    from types import SimpleNamespace
-
-    idle = {
-        "typing_extensions": None,  # makes the import fail
-        "decimal": SimpleNamespace(Decimal=type("Decimal", (), {})),
-        "uuid": SimpleNamespace(UUID=type("UUID", (), {}), SafeUUID=SimpleNamespace(unknown=None)),
-        "msgspec.inspect": SimpleNamespace(),
-        "msgspec._json_schema": SimpleNamespace(schema=None, schema_components=None),
-    }
-    absent = {name: module for name, module in idle.items() if name not in sys.modules}
-    sys.modules.update(absent)  # type: ignore[arg-type] # the stubs are not real modules
-    try:
-        import msgspec  # noqa: F401 - later imports find it already loaded
-    except (ImportError, AttributeError):
-        pass  # this version needs the real modules; the next import loads it normally
-    finally:
-        for name in absent:
-            del sys.modules[name]
+    return full_cli.main(arguments)
 
 
 if __name__ == "__main__":

@@ -16,11 +16,10 @@ from waggle.commands.operation import Arg, Tool
 if TYPE_CHECKING:
     from waggle.log.entry import Agent
     from waggle.ranking.outcome import Outcome
-    from waggle.space import Draft
-    from waggle.space import LocalSpace as Stored
+    from waggle.space import Draft, LocalSpace
     from waggle.store.journal import Written
 
-# --- Python (`waggle.Draft` and other names are in the package's export table) --------------------
+# --- Python (`waggle.Draft` and other names are in the package's export table) -------------------
 
 
 def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:
@@ -47,11 +46,11 @@ class Entries(ABC):
     """
 
     @abstractmethod
-    def stored(self) -> AbstractContextManager[Stored]:
+    def stored(self) -> AbstractContextManager[LocalSpace]:
         """Return a context manager that gives this thread exclusive use of the local space."""
 
     @abstractmethod
-    def held_open(self) -> Stored:
+    def held_open(self) -> LocalSpace:
         """Return the local space, which stays open until this object is closed."""
 
     def append(self, draft: Draft, by: Agent) -> Written:
@@ -62,7 +61,7 @@ class Entries(ABC):
         """Append entries durably in one transaction, so that either all or none are written.
 
         Raises `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
-        was appended, and `list_effects_in_doubt` if the entries may have been appended.
+        was appended, and `in_doubt` if the entries may have been appended.
         """
         with self.stored() as local_space:
             return local_space.append_all(drafts, by)

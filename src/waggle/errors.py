@@ -216,7 +216,7 @@ class InterruptedError(  # noqa: A001 - named after its error code
 
 
 def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError:
-    """Convert an uncaught exception into an `list_effects_in_doubt` disk error or an `internal` error.
+    """Convert an uncaught exception into an `in_doubt` disk error or an `internal` error.
 
     `report_hint` tells the user how to report an internal error.
     """

@@ -74,7 +74,7 @@ _output_errors: list[OSError] = []
 
 
 def finalize_exit_status(status: int) -> int:
-    """Return `status`, changing success to `list_effects_in_doubt` if the output could not be written."""
+    """Return `status`, changing success to `in_doubt` if the output could not be written."""
     if not _output_errors:
         return status
     message = (

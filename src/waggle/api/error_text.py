@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from keyword import iskeyword
 
+from waggle.cli.fast_parser import parse_fast
 from waggle.commands.operation import AnyOperation
 from waggle.commands.parameters import (
     Parameter,
     ParsedCommand,
     list_parameters,
     list_request_parameters,
-    parse_fast,
 )
 from waggle.errors import WaggleError
 
@@ -64,10 +64,10 @@ def _translate_text(text: str, parameters: list[Parameter]) -> str:
         if parsed
     ]
     flags = {
-        parameter.flag: parameter
+        flag: parameter
         for group in (*mentioned, parameters)
         for parameter in group
-        if parameter.flag
+        for flag in parameter.flags
     }
 
     def replace_option(match: re.Match[str]) -> str:

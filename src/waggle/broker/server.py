@@ -218,9 +218,9 @@ async def _hold_lock(
     writer: asyncio.StreamWriter,
 ) -> bool:
     """Hold a lock until the agent or the race ends. Return False if `argv` requests none."""
-    from waggle.commands import parameters
+    from waggle.cli.fast_parser import parse_fast
 
-    parsed = parameters.parse_fast(argv)
+    parsed = parse_fast(argv)
     if parsed is None or parsed.values["space"] not in {None, agent.space}:
         return False
     values = parsed.values

@@ -1,6 +1,6 @@
 """The commands as a click application, used for help, completion and usage errors.
 
-Simple command lines are parsed without click; see commands/parameters.py.
+Simple command lines are parsed without click; see fast_parser.py.
 """
 
 from __future__ import annotations
@@ -8,14 +8,21 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
 from waggle import __version__, compat
+from waggle.cli import help_topics
 from waggle.commands.operation import COMMAND_NAMES, AnyOperation, load_command
-from waggle.commands.parameters import Parameter, ParsedCommand, list_parameters
-from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS, WaggleError
+from waggle.commands.parameters import (
+    SCRIPTING_OPTIONS,
+    VERBOSE_HELP,
+    Parameter,
+    ParsedCommand,
+    list_parameters,
+)
+from waggle.errors import WaggleError
 from waggle.system import print_line
 
 if TYPE_CHECKING:
@@ -71,7 +78,7 @@ def _to_click_parameter(parameter: Parameter) -> click.Parameter:
         )
     if parameter.value_type is bool:
         return click.Option(
-            [parameter.flag, parameter.name], is_flag=True, help=parameter.help, **default_kwargs
+            [*parameter.flags, parameter.name], is_flag=True, help=parameter.help, **default_kwargs
         )
     click_type: Any = parameter.value_type
     if isinstance(click_type, tuple):
@@ -79,7 +86,7 @@ def _to_click_parameter(parameter: Parameter) -> click.Parameter:
     elif parameter.minimum is not None or parameter.maximum is not None:
         click_type = _make_range_parser(click_type, parameter.minimum, parameter.maximum)
     return click.Option(
-        [parameter.flag, parameter.name],
+        [*parameter.flags, parameter.name],
         type=click_type,
         multiple=parameter.multiple,
         required=parameter.required,
@@ -143,12 +150,14 @@ def build_click_command(operation: AnyOperation) -> click.Command:
         "name": operation.name.rpartition(" ")[2],
         "callback": callback,
         "params": params,
-        "help": f"{operation.description}\n\nExample:\n\n\b\n  {operation.example}",
-        "short_help": operation.description.partition(". ")[0].rstrip("."),
+        "operation": operation,
+        # Click does not rewrap a paragraph that starts with a backspace.
+        "help": "\n\n".join([*operation.paragraphs, f"\b\nExample:\n  {operation.example}"]),
+        "short_help": operation.summary,
     }
     if any(name.startswith(f"{operation.name} ") for name in COMMAND_NAMES):
         return CommandGroup(f"{operation.name} ", invoke_without_command=True, **settings)
-    return click.Command(**settings)
+    return Command(**settings)
 
 
 def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> WaggleError:
@@ -163,6 +172,8 @@ def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> W
             f"Example: `{load_command(name).example}`. Run `waggle {name} --help` for all options."
         )
         next_step = f"{next_step} {compat.RENAMED_COMMAND_HINTS.get(name, '')}".rstrip()
+    elif arguments[0] == "help":
+        next_step = "Run `waggle help all` to list all commands."
     else:
         next_step = f"{_suggest_commands(arguments[0])}See `waggle --help`."
     message = error.format_message()
@@ -188,28 +199,41 @@ def _suggest_commands(word: str) -> str:
     return f"Did you mean {' or '.join(suggestions)}? " if suggestions else ""
 
 
-ABOUT = """\
-Run several AI coding agents on one git repository and keep the best change.
+class Command(click.Command):
+    """A command whose help lists its arguments, options and scripting options separately."""
 
-Start with `waggle demo` or `waggle race`. To set up a repository for agents that work together,
-run `waggle init --agent`.
-"""
+    def __init__(self, operation: AnyOperation | None = None, **settings: Any) -> None:  # noqa: ANN401 - passed to click
+        super().__init__(context_settings={"help_option_names": ["-h", "--help"]}, **settings)
+        self.operation = operation
+
+    def get_help_option(self, ctx: click.Context) -> click.Option | None:
+        option = super().get_help_option(ctx)
+        if option is not None:
+            option.help = "show this help and exit"
+        return option
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        parameters = list_parameters(self.operation) if self.operation else []
+        scripting = {parameter.name for parameter in parameters if parameter in SCRIPTING_OPTIONS}
+        sections = {
+            "Arguments": [
+                (parameter.metavar or parameter.name, parameter.help or "")
+                for parameter in parameters
+                if not parameter.flag
+            ],
+            "Options": [],
+            "Scripting options": [],
+        }
+        for option in self.get_params(ctx):
+            if isinstance(option, click.Option) and (row := option.get_help_record(ctx)):
+                sections["Scripting options" if option.name in scripting else "Options"].append(row)
+        for title, rows in sections.items():
+            if rows:
+                with formatter.section(title):
+                    formatter.write_dl(rows)
 
 
-SECTIONS = (
-    ("Begin", "race web stop demo init status doctor bug"),
-    ("Review candidates", "choose show diff transcript question check vote approve reject ruling"),
-    ("Accept or revise", "apply remark combine"),
-    ("Task queue", "plan task tasks work answer next land cost pause resume render import"),
-    ("Agents and shared knowledge", "prime publish checkpoint fact join beat leave members mcp"),
-    ("Sync between devices", "sync up share files held release"),
-    ("Locks and run-once effects", "once lock ask effects ledger"),
-    ("Logs and maintenance", "log stats verify seal rebuild digest clean completion"),
-)
-"""The command sections of `waggle --help`."""
-
-
-class CommandGroup(click.Group):
+class CommandGroup(Command, click.Group):
     """A group of the commands whose names start with the same words.
 
     The group can be a command itself, as `members` is for `members trust`.
@@ -226,20 +250,9 @@ class CommandGroup(click.Group):
         ]
         return list(dict.fromkeys(name.partition(" ")[0] for name in suffixes))
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the top-level commands in sections, because there are too many for one list."""
-        if self.prefix:
-            super().format_commands(ctx, formatter)
-            return
-        for title, names in SECTIONS:
-            with formatter.section(title):
-                commands = {name: self.get_command(ctx, name) for name in names.split()}
-                rows = [
-                    (name, command.get_short_help_str(60))
-                    for name, command in commands.items()
-                    if command
-                ]
-                formatter.write_dl(rows)
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        self.format_commands(ctx, formatter)
+        super().format_options(ctx, formatter)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Load the command or subgroup named `cmd_name`, or return None if there is none."""
@@ -247,42 +260,108 @@ class CommandGroup(click.Group):
         if full_name in COMMAND_NAMES:
             return build_click_command(load_command(full_name))
         if cmd_name in self.list_commands(ctx):
-            return CommandGroup(f"{full_name} ", name=cmd_name, help=f"Manage {cmd_name}s.")
+            summary = help_topics.get_summary(full_name)
+            return CommandGroup(
+                f"{full_name} ", name=cmd_name, help=f"{summary}.", short_help=summary
+            )
         return None
+
+
+class RootGroup(CommandGroup):
+    """The `waggle` command. Its help shows the main commands and names topics for the rest."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return [*super().list_commands(ctx), "help"]
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return _build_help_command() if cmd_name == "help" else super().get_command(ctx, cmd_name)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        del ctx
+        help_topics.write_command_sections(formatter, help_topics.MAIN_COMMANDS)
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        del ctx
+        formatter.write_paragraph()
+        formatter.write_text(help_topics.FOOTER)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
         """Complete top-level names without help text, which would import every command."""
-        if self.prefix:
-            return super().shell_complete(ctx, incomplete)
         from click.shell_completion import CompletionItem
 
         names = [name for name in self.list_commands(ctx) if name.startswith(incomplete)]
         options = click.Command.shell_complete(self, ctx, incomplete)
         return [*map(CompletionItem, names), *options]
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the exit statuses and their meanings."""
-        del ctx
-        if self.prefix:
-            return  # they are the same for all commands, so only the root lists them
-        by_status: dict[int, list[str]] = {}
-        for code, kind in ERROR_KINDS.items():
-            by_status.setdefault(kind.status, []).append(code)
-        for status, description in OUTCOME_DESCRIPTIONS.items():
-            by_status.setdefault(status, []).append(description)
-        rows = [(str(status), ", ".join(codes)) for status, codes in sorted(by_status.items())]
-        with formatter.section("Exit status"):
-            formatter.write_dl([("0", "done"), *rows])
 
-
-def build_root_group() -> CommandGroup:
+def build_root_group() -> RootGroup:
     """Return the root `waggle` command group."""
-    group = CommandGroup("", name="waggle", help=ABOUT)
-    # see cli/chdir.py
-    help_text = "Run as if started in DIR (default: WAGGLE_REPO, or the current directory)."
-    click.option("-C", "folder", metavar="DIR", expose_value=False, help=help_text)(group)
-    click.version_option(__version__, prog_name="waggle", message="%(prog)s %(version)s")(group)
+    group = RootGroup("", name="waggle", help=help_topics.ABOUT)
+    # `__main__` handles -C and --verbose before the command line gets here.
+    directory_help = "run as if started in DIR (default: WAGGLE_REPO)"
+    click.option("-C", "directory", metavar="DIR", expose_value=False, help=directory_help)(group)
+    click.option("--verbose", is_flag=True, expose_value=False, help=VERBOSE_HELP)(group)
+    click.version_option(
+        __version__,
+        prog_name="waggle",
+        message="%(prog)s %(version)s",
+        help="show the version and exit",
+    )(group)
     return group
+
+
+def _build_help_command() -> click.Command:
+    subject = click.Argument(
+        ["subject"], nargs=-1, metavar="[TOPIC|COMMAND]", shell_complete=_complete_help_subject
+    )
+    summary = help_topics.get_summary("help")
+    return Command(
+        name="help",
+        callback=_print_help,
+        params=[subject],
+        help=f"{summary}.\n\nThe topics are: {', '.join(help_topics.TOPIC_NAMES)}.",
+        short_help=summary,
+    )
+
+
+def _complete_help_subject(ctx: click.Context, _param: click.Parameter, prefix: str) -> list[str]:
+    """Return the topics and commands, or a group's subcommands, that start with `prefix`."""
+    typed = "".join(f"{word} " for word in ctx.params.get("subject") or ())
+    names = CommandGroup(typed).list_commands(ctx)
+    if not typed:
+        names = [*help_topics.TOPIC_NAMES, *names]
+    return [name for name in dict.fromkeys(names) if name.startswith(prefix)]
+
+
+def _print_help(subject: Sequence[str]) -> NoReturn:
+    """Print a topic or a command's help. A topic wins over a command of the same name."""
+    context = click.get_current_context().find_root()
+    name = " ".join(subject)
+    if name in help_topics.TOPIC_NAMES:
+        formatter = context.make_formatter()
+        help_topics.write_topic(formatter, name)
+        print_line(formatter.getvalue().strip("\n"))
+        context.exit()
+    for word in name.split():
+        parent = context.command
+        command = parent.get_command(context, word) if isinstance(parent, click.Group) else None
+        if command is None:
+            raise _build_unknown_topic_error(name)
+        context = click.Context(command, context, word)
+    print_line(context.get_help())
+    context.exit()
+
+
+def _build_unknown_topic_error(name: str) -> WaggleError:
+    known_names = [*help_topics.TOPIC_NAMES, *help_topics.GROUP_SUMMARIES, *COMMAND_NAMES]
+    matches = get_close_matches(name, known_names, n=1, cutoff=0.7)
+    suggestion = f"Did you mean `waggle help {matches[0]}`? " if matches else ""
+    return WaggleError(
+        "usage",
+        f"there is no help topic or command named {name!r}",
+        f"{suggestion}The topics are: {', '.join(help_topics.TOPIC_NAMES)}. "
+        "`waggle help all` lists all commands.",
+    )
 
 
 def parse_with_click(arguments: Sequence[str]) -> ParsedCommand | int:

@@ -1,6 +1,6 @@
 """Shell completion through click's protocol, including the ids and spaces of this repository.
 
-The scripts that `waggle completion SHELL` prints run `waggle` with COMPLETING set; see
+The scripts that `waggle completion SHELL` prints run `waggle` with _WAGGLE_COMPLETE set; see
 https://click.palletsprojects.com/en/stable/shell-completion/. Ids are read directly from the view
 as last updated. Completion never writes, updates the view or blocks, and on any error it offers
 nothing.

@@ -9,14 +9,14 @@ from __future__ import annotations
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Struct
 
 from waggle import space, system
-from waggle.commands import parameters
+from waggle.cli.fast_parser import parse_fast
 from waggle.commands.context import Context
 from waggle.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
 from waggle.commands.parameters import ParsedCommand
@@ -51,20 +51,33 @@ def main(argv: Sequence[str]) -> int:
         from waggle.cli import click_app, completion
 
         return completion.handle_completion_request(click_app.build_root_group(), os.environ)
-    return run_command_line(argv)
+    return run_command_line(argv, may_log=True)
 
 
 def run_command_line(
-    argv: Sequence[str], open_context: ContextFactory = _create_local_context
+    argv: Sequence[str],
+    open_context: ContextFactory = _create_local_context,
+    *,
+    may_log: bool = False,
 ) -> int:
-    """Run a command line in a context from `open_context`, and return the exit status."""
+    """Run a command line in a context from `open_context`, and return the exit status.
+
+    `--verbose` is ignored unless `may_log` is set, because the broker must not show a sandboxed
+    agent what runs outside its sandbox.
+    """
     try:
-        parsed: ParsedCommand | int | None = parameters.parse_fast(argv)
+        parsed: ParsedCommand | int | None = parse_fast(argv)
         if parsed is None:
             from waggle.cli import click_app
 
             parsed = click_app.parse_with_click(argv)
-        return parsed if isinstance(parsed, int) else run_command(parsed, open_context)
+        if isinstance(parsed, int):
+            return parsed
+        if may_log and parsed.values["verbose"]:
+            from waggle.cli.verbose import enable_debug_log
+
+            enable_debug_log()
+        return run_command(parsed, open_context)
     except WaggleError as error:
         return report_error(error, as_json="--json" in argv)
     except KeyboardInterrupt:
@@ -124,6 +137,7 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
 def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     operation, values = parsed.operation, dict(parsed.values)
     as_json = bool(values.pop("as_json"))
+    del values["verbose"]
     request_fields = operation.request_type.__struct_fields__
     names = {"space", "key", "acting", "model", "vendor"}.difference(request_fields)
     common = {name: values.pop(name, None) for name in names}
@@ -136,22 +150,12 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     if not as_json:
         context.on_output = forward_output
     if not as_json and sys.stdin.isatty() and sys.stderr.isatty():
-
-        def prompt_choice(question: str, maximum: int) -> int | None:
-            finish()  # a live display would hide the question
-            return _prompt_digit(question, maximum)
-
-        context.interactive, context.confirm, context.prompt_choice = (
-            True,
-            _prompt_confirmation,
-            prompt_choice,
-        )
+        _enable_prompts(context, finish)
 
     def execute_command() -> tuple[Struct, str | None]:
         session.wait_for_tokens(context)
-        return context.execute(operation, operation.request_type(**values)), session.create_token(
-            context, operation
-        )
+        result = context.execute(operation, operation.request_type(**values))
+        return result, session.create_token(context, operation)
 
     try:
         try:
@@ -175,14 +179,22 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
         context.close()
     finish()
     if unknown_settings and not as_json:
-        sys.stderr.write(
-            replace_control_chars(
-                f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
-            )
-            + "\n"
-        )
+        warning = f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
+        sys.stderr.write(replace_control_chars(warning) + "\n")
     _print_result(operation, result, token, as_json=as_json)
     return operation.status(result)
+
+
+def _enable_prompts(context: Context, stop_live_display: Callable[[], None]) -> None:
+    """Let the command ask the user questions on the terminal."""
+
+    def prompt_choice(question: str, maximum: int) -> int | None:
+        stop_live_display()  # it would hide the question
+        return _prompt_digit(question, maximum)
+
+    context.interactive = True
+    context.confirm = _prompt_confirmation
+    context.prompt_choice = prompt_choice
 
 
 def _prompt_confirmation(question: str) -> bool:
@@ -233,6 +245,8 @@ def _print_rows(operation: AnyOperation, rows: Iterable[str]) -> None:
         for row in rows:
             print_line(row)
     elif operation.output_style == "diff":
+        from waggle.cli.pager import page_diff  # imported lazily because it loads `subprocess`
+
         page_diff(rows)
     else:
         import shutil  # imported lazily because it loads every compression module
@@ -315,69 +329,3 @@ def report_error(error: WaggleError, *, as_json: bool) -> int:
         )
         sys.stderr.write("\n".join(lines) + "\n")
     return error.kind.status
-
-
-# On a terminal, diffs are colored and paged according to the user's git settings: GIT_PAGER,
-# `pager.diff`, `core.pager`, PAGER, `color.diff` and `color.ui`.
-
-_DIFF_COLORS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}
-"""Git's color slots for a diff, with git's default colors."""
-_RESET = "\x1b[m"
-
-
-def page_diff(rows: Iterable[str]) -> None:
-    """Show a diff in the user's pager, and return when the pager exits."""
-    if _read_git_setting("config", "--get-colorbool", "color.diff", "true") == "true":
-        rows = _colorize_diff(rows)
-    pager = _find_pager()
-    if not pager:
-        for row in rows:
-            print_line(row)
-        return
-    import subprocess  # imported lazily to keep commands such as `vote` fast
-
-    # Like git, treat the pager setting as a shell command.
-    environ = {"LESS": "FRX", "LV": "-c", **os.environ}
-    with subprocess.Popen(["sh", "-c", pager], stdin=subprocess.PIPE, env=environ) as process:
-        previous_handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the pager handles Ctrl-C
-        try:
-            process.communicate("".join(f"{row}\n" for row in rows).encode(errors="replace"))
-        finally:
-            signal.signal(signal.SIGINT, previous_handler)
-
-
-def _read_git_setting(*arguments: str) -> str:
-    """Run git with `arguments` and return its output, which is empty for an unset value."""
-    import subprocess  # imported lazily, as above
-
-    process = subprocess.run(["git", *arguments], capture_output=True, text=True, check=False)
-    return process.stdout.strip("\n")
-
-
-def _find_pager() -> str:
-    """Return the pager command, or an empty string if the user has disabled paging."""
-    diff_pager = _read_git_setting("config", "--get", "pager.diff")
-    if diff_pager.lower() in {"false", "no", "off", "0"}:
-        return ""
-    is_command = diff_pager.lower() not in {"", "true", "yes", "on", "1"}
-    pager = (
-        diff_pager
-        if is_command and "GIT_PAGER" not in os.environ
-        else _read_git_setting("var", "GIT_PAGER")
-    )
-    return "" if pager == "cat" else pager
-
-
-def _colorize_diff(rows: Iterable[str]) -> Iterator[str]:
-    colors = {
-        slot: _read_git_setting("config", "--get-color", f"color.diff.{slot}", default)
-        for slot, default in _DIFF_COLORS.items()
-    }
-    in_hunk = False
-    for row in rows:
-        if row.startswith("diff --git "):
-            in_hunk = False
-        in_hunk = in_hunk or row.startswith("@@ ")
-        slot = {"@": "frag", "-": "old", "+": "new"}.get(row[:1], "") if in_hunk else "meta"
-        color = colors.get(slot, "")
-        yield f"{color}{row}{_RESET}" if color else row

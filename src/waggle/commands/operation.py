@@ -194,8 +194,18 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
 
     @property
     def description(self) -> str:
-        """The command's help text, from its docstring."""
-        return " ".join((self.function.__doc__ or "").split())
+        """The command's whole help text on one line, from its docstring."""
+        return " ".join(self.paragraphs)
+
+    @property
+    def paragraphs(self) -> list[str]:
+        """The paragraphs of the help text, each on one line. The first is the summary."""
+        return [" ".join(text.split()) for text in (self.function.__doc__ or "").split("\n\n")]
+
+    @property
+    def summary(self) -> str:
+        """The first line of the help text, without its period, for lists of commands."""
+        return self.paragraphs[0].removesuffix(".")
 
     def __call__(self, context: Context, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(context, *args, **kwargs)
@@ -203,7 +213,9 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
     @cached_property
     def _hints(self) -> dict[str, Any]:
         """The annotated types of all parameters except the context."""
-        (_call, *parameters, _result) = get_type_hints(self.function, include_extras=True).items()
+        (_context, *parameters, _result) = get_type_hints(
+            self.function, include_extras=True
+        ).items()
         return dict(parameters)
 
     @property

@@ -13,6 +13,7 @@ from functools import cache
 import msgspec
 from msgspec import Struct
 
+from waggle.cli.fast_parser import parse_fast
 from waggle.commands import parameters
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.registry import TOOLS
@@ -36,7 +37,7 @@ def format_tool_call(command: str) -> str:
     `waggle task take 3fa2b1c0` becomes `task_take {"task":"3fa2b1c0"}`.
     """
     try:
-        parsed = parameters.parse_fast(shlex.split(command)[1:])
+        parsed = parse_fast(shlex.split(command)[1:])
     except ValueError:  # an unclosed quote
         return command
     if parsed is None:

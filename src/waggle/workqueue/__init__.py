@@ -3,6 +3,7 @@
 worker               takes tasks, runs attempts and lands their candidates
 worker_setup         a worker's options and dependencies
 scheduler            a worker's decisions, as pure functions
+decision_log         explains those decisions in the debug log
 attempt_planner      chooses the agent for a task's next attempt
 start_point          chooses the commit that an attempt starts from
 attempts             runs one agent on one task

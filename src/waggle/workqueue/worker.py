@@ -26,6 +26,7 @@ from waggle.workqueue import cleanup
 from waggle.workqueue.attempt_planner import AttemptPlanner
 from waggle.workqueue.attempts import AttemptContext
 from waggle.workqueue.checkpoint_sync import PUSH_INTERVAL_MS, fetch_checkpoint, push_checkpoints
+from waggle.workqueue.decision_log import log_attempt_start, log_waiting_tasks
 from waggle.workqueue.gate import BranchTester, Urgency
 from waggle.workqueue.loader import get_vendor
 from waggle.workqueue.model import Attempt, AttemptPlan, ClaimHolder, QueuedTask, QueueState
@@ -303,6 +304,9 @@ class Worker:
     async def _start_agents(self, snapshot: Snapshot) -> None:
         """Start agents while there are free job slots and ready tasks."""
         reason = self._explain_start_blocked(snapshot) or self._explain_usage_limit(snapshot.queue)
+        is_full = len(self.running) >= self.options.jobs
+        blocker = reason or ("all job slots are in use" if is_full else "")
+        log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self._may_take_task)
         if reason != self._reported_block_reason:
             self._reported_block_reason = reason
             self._notify("warning" if reason else "going_on", reason or "agents can start again")
@@ -483,6 +487,7 @@ class Worker:
             if self.options.race > 1
             else []
         )
+        log_attempt_start(plans or [plan], start)
         authors = set[str]()
         job = asyncio.create_task(self._run_claimed_attempts(plans or [plan], claim, authors))
         self.running[claim] = RunningAttempt(job, plan, authors, self.attempts)

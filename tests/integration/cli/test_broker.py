@@ -197,6 +197,7 @@ def test_brokered_output_matches_direct_output(race: BrokeredRace) -> None:
     for arguments in (
         ("fact", "get", "hive"), ("fact", "get", "hive", "--json"), ("fact", "get", "none"),
         ("fact", "--help"), ("--version",), ("task", "show", "--no-such-option"), ("nonsense",),
+        ("help",), ("help", "agents"), ("help", "task", "take"), ("help", "nonsense"), ("-h",),
     ):  # fmt: skip
         brokered, direct = race.waggle(ANN, *arguments), race.workspace.waggle(*arguments)
         assert (brokered.status, brokered.out, brokered.err) == (

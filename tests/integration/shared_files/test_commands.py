@@ -39,10 +39,10 @@ def test_unshareable_files_are_rejected(clones: list[Path]) -> None:
     run_json(directory, "render", ".")
     for path, reason in {
         "kept.md": "git tracks",
-        "data.json": "neither .md nor .txt",
+        "data.json": "not a .md or .txt file",
         "wild.md": "UTF-8",
-        "link.md": "is a link",
-        "QUEUE.md": "rendered by waggle",
+        "link.md": "is a symbolic link",
+        "QUEUE.md": "waggle generated it",
         ".git/x.md": "hidden",
         "../x.md": "hidden",
     }.items():

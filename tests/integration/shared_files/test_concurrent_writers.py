@@ -30,7 +30,7 @@ def wait_until_equal(files: Sequence[Path], lines: Collection[str]) -> Collectio
         missing = {*lines} - {*texts[0].splitlines()}
         if len({*texts}) == 1 and (not missing or time.monotonic() > deadline):
             return missing
-        assert time.monotonic() < deadline + TIMEOUT_S, "the devices do not agree"
+        assert time.monotonic() < deadline + TIMEOUT_S, "the devices did not converge"
         time.sleep(0.1)
 
 

@@ -9,18 +9,17 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import BUG, FIX, TEST, Workspace
 
-from waggle.cli.click_app import SECTIONS
 from waggle.commands.operation import COMMAND_NAMES, load_command
 from waggle.commands.parameters import list_parameters
 
 
-def add_task(field: Workspace, *arguments: str, title: str = "fix add") -> str:
-    field.json("init")
-    return str(field.json("task", "add", title, *arguments)["task"]["id"])
+def add_task(workspace: Workspace, *arguments: str, title: str = "fix add") -> str:
+    workspace.json("init")
+    return str(workspace.json("task", "add", title, *arguments)["task"]["id"])
 
 
-def publish(field: Workspace, text: str, agent: str, *arguments: str) -> str:
-    shown = field.json("publish", "--text", text, "--as", agent, *arguments)
+def publish(workspace: Workspace, text: str, agent: str, *arguments: str) -> str:
+    shown = workspace.json("publish", "--text", text, "--as", agent, *arguments)
     return str(shown["candidate"]["id"])
 
 
@@ -141,12 +140,12 @@ def test_spaces_are_isolated(workspace: Workspace) -> None:
 # --- idempotent writes -----------------------------------------------------------------------
 
 
-def create_task_with_candidates(field: Workspace) -> dict[str, str]:
-    task_id = add_task(field)
-    field.write({"calc.py": FIX})
-    with_code = field.json("publish", "--as", "coder")["candidate"]["id"]
-    field.git("checkout", "-q", "calc.py")
-    return {"task": task_id, "candidate": publish(field, "a", "ann"), "commit": with_code}
+def create_task_with_candidates(workspace: Workspace) -> dict[str, str]:
+    task_id = add_task(workspace)
+    workspace.write({"calc.py": FIX})
+    with_code = workspace.json("publish", "--as", "coder")["candidate"]["id"]
+    workspace.git("checkout", "-q", "calc.py")
+    return {"task": task_id, "candidate": publish(workspace, "a", "ann"), "commit": with_code}
 
 
 def test_checkpoint_key_cannot_be_reused_for_different_content(workspace: Workspace) -> None:
@@ -156,7 +155,7 @@ def test_checkpoint_key_cannot_be_reused_for_different_content(workspace: Worksp
     workspace.write({"calc.py": "changed since\n"})
     assert workspace.expect_error("checkpoint", "--key", "k")[0] == 2
     kept = workspace.refs("refs/waggle-checkpoint,*")
-    assert list(kept.values()) == [first["commit"]], "the ref is what the entry tells of"
+    assert list(kept.values()) == [first["commit"]], "the ref points to the commit in the entry"
     assert workspace.json("checkpoint")["checkpoint"] != first["checkpoint"]
 
 
@@ -195,11 +194,11 @@ def test_check_of_own_candidate_reports_that_it_is_ignored(workspace: Workspace)
     candidate = workspace.json("publish", "--as", "ann")["candidate"]["id"]
     ran = workspace.waggle("check", candidate, "--as", "ann")
     assert ran.status == 0
-    assert "counts for nothing" in ran.out
+    assert "does not affect its rank" in ran.out
     assert workspace.json("choose")["winner"]["checks"]["passed"] == 0
     ran = workspace.waggle("check", candidate, "--as", "ben")
     assert ran.status == 0
-    assert "counts for nothing" not in ran.out
+    assert "does not affect its rank" not in ran.out
     assert workspace.json("choose")["winner"]["checks"]["passed"] == 1
 
 
@@ -321,14 +320,6 @@ def test_worktrees_and_subdirectories_share_one_store(workspace: Workspace) -> N
     assert not (Path(linked) / ".git").is_dir()
 
 
-def test_help_lists_every_command_once_by_section(workspace: Workspace) -> None:
-    shown = workspace.waggle("--help").out
-    firsts = {name.partition(" ")[0] for name in COMMAND_NAMES}
-    listed = [name for _, names in SECTIONS for name in names.split()]
-    assert sorted(listed) == sorted(firsts)
-    assert all(f"\n{title}:\n" in shown for title, _ in SECTIONS)
-
-
 def test_check_with_custom_command_reports_that_it_is_ignored(workspace: Workspace) -> None:
     workspace.json("init")
     workspace.json("task", "add", "x", "--test", "true")
@@ -336,9 +327,7 @@ def test_check_with_custom_command_reports_that_it_is_ignored(workspace: Workspa
     candidate = workspace.json("publish", "--as", "ann")["candidate"]["id"]
     assert workspace.json("check", candidate)["counts"] is True
     assert workspace.json("check", candidate, "--test", "test -e calc.py")["counts"] is False
-    assert (
-        "decides nothing" in workspace.waggle("check", candidate, "--test", "test -e calc.py").out
-    )
+    assert "advisory only" in workspace.waggle("check", candidate, "--test", "test -e calc.py").out
 
 
 def test_status_shows_leading_and_applied_candidate(workspace: Workspace) -> None:

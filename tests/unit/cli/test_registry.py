@@ -16,6 +16,7 @@ from tests.support.race.workspace import Workspace
 from waggle import system
 from waggle.cli import click_app
 from waggle.cli.click_app import CommandGroup
+from waggle.cli.fast_parser import parse_fast
 from waggle.cli.main import main
 from waggle.commands import operation as registry
 from waggle.commands import parameters
@@ -83,7 +84,7 @@ def test_number_too_large_for_sqlite_is_refused(
     workspace.json("init")
     ran = workspace.waggle(*argv, str(2**63))
     assert ran.status == 2
-    assert "out of bounds" in ran.err
+    assert "out of range" in ran.err
 
 
 @pytest.mark.parametrize("name", registry.COMMAND_NAMES)
@@ -95,7 +96,7 @@ def test_example_is_accepted_by_click(name: str) -> None:
 
 @pytest.mark.parametrize("name", registry.COMMAND_NAMES)
 def test_example_is_accepted_by_fast_parser(name: str) -> None:
-    line = parameters.parse_fast(shlex.split(registry.load_command(name).example)[1:])
+    line = parse_fast(shlex.split(registry.load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
@@ -110,10 +111,10 @@ def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
     """The fast parser accepts less than click, but never parses anything differently."""
     operation = registry.load_command(data.draw(st.sampled_from(registry.COMMAND_NAMES)))
     flags = st.sampled_from(
-        [parameter.flag for parameter in parameters.list_parameters(operation) if parameter.flag]
+        [flag for parameter in parameters.list_parameters(operation) for flag in parameter.flags]
     )
     argv = data.draw(st.lists(TEXTS | flags, max_size=6))
-    line = parameters.parse_fast([*operation.name.split(), *argv])
+    line = parse_fast([*operation.name.split(), *argv])
     if line is None or line.operation is not operation:
         return  # left to click, or `members trust`
     context = click_app.build_click_command(operation).make_context(operation.name, list(argv))
@@ -131,19 +132,6 @@ def test_help_shows_the_example_and_every_option(
         if isinstance(parameter, click.Option):
             assert parameter.opts[0] in shown
             assert parameter.help, f"{name} {parameter.opts[0]}"
-
-
-def test_root_help_lists_commands_and_exit_statuses(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    assert main(["--help"]) == 0
-    shown = capsys.readouterr().out
-    for name in registry.COMMAND_NAMES:
-        assert name.split()[0] in shown
-    for status in ("0", "2", "3", "5", "6", "7", "10", "11", "13", "130"):
-        assert f"\n  {status} " in shown
-    assert main(["task", "--help"]) == 0
-    assert "add" in capsys.readouterr().out
 
 
 def test_commands_are_listed_in_registry_order() -> None:

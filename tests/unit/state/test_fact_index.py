@@ -101,7 +101,7 @@ def test_no_input_is_treated_as_query_syntax(
     if any(map(str.isalnum, query)):
         assert search_values(view, query) in ([], [BEES.value])
     else:
-        with pytest.raises(WaggleError, match="no letter or digit"):
+        with pytest.raises(WaggleError, match="no letters or digits"):
             search_values(view, query)
     view.close()
 

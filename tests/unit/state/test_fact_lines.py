@@ -59,7 +59,7 @@ def test_line_key_depends_only_on_content(line: FactLine) -> None:
         (b'{"entity":"a","attribute":"b","value":[1]}', "value: expected a text, got a list"),
         (b'{"entity":"","attribute":"b","value":"c"}', "entity"),
         (b'{"entity":"a","attribute":"two\\nlines","value":"c"}', "attribute"),
-        (b'{"entity":"a","attribute":"b","value":"\xff"}', "it is no UTF-8"),
+        (b'{"entity":"a","attribute":"b","value":"\xff"}', "it is not valid UTF-8"),
         (b'{"entity":"a","attribute":"b","value":"\\ud800"}', ""),
         (b'{"entity":"' + b"x" * ENTRY_BYTES_MAX + b'"}', "bytes"),
     ],

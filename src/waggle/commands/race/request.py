@@ -58,7 +58,8 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
         tuple[str, ...], opt("the test command (default: detected from the project)", "CMD")
     ] = ()
     exam: Annotated[
-        tuple[str, ...], opt("a hidden test command that uses the files in --exam-files", "CMD")
+        tuple[str, ...],
+        opt("a hidden test command that uses the files in --hidden-test-dir", "CMD"),
     ] = ()
     exam_files: Annotated[
         str | None,
