@@ -15,13 +15,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec import Struct
 
-from waggle import space, system
+from waggle import system
 from waggle.cli.fast_parser import parse_fast
 from waggle.commands.context import Context
 from waggle.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
 from waggle.commands.parameters import ParsedCommand
 from waggle.errors import WaggleError, wrap_unexpected_error
 from waggle.store.config import format_unknown_settings
+from waggle.sync import session_wait
 from waggle.system import forward_output, print_line
 from waggle.utils.process import get_termination_signals, reset_signals_for_children
 from waggle.utils.sqlite import is_unwritable_error
@@ -116,7 +117,7 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
         deadline = system.monotonic_s() + min(self.wait, context.max_wait_s)
         for token in self.after:
             remaining_s = max(0.0, deadline - system.monotonic_s())
-            space.wait_for_token(
+            session_wait.wait_for_token(
                 context.space, token, remaining_s, system.monotonic_s, system.sleep_s
             )
 
@@ -126,9 +127,9 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
         A write command that opened no space, such as `race --list-agents`, wrote nothing.
         """
         if self.wants_token:
-            return space.get_view_token(context.space)
+            return session_wait.get_view_token(context.space)
         return (
-            space.get_write_token(context.space)
+            session_wait.get_write_token(context.space)
             if operation.writes and context.has_open_space
             else None
         )
