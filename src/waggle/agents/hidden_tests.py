@@ -35,14 +35,14 @@ def resolve_hidden_tests_dir(
             return None
         raise WaggleError(
             "usage",
-            "--exam-files requires a test command",
-            "Nothing was started. Add --exam CMD.",
+            "--hidden-test-dir requires a test command",
+            "Nothing was started. Add --hidden-test CMD.",
         )
     directory = os.path.realpath(os.path.join(cwd, path or ""))
     if path is None or not os.path.isdir(directory):
         raise WaggleError(
             "usage",
-            "--exam requires --exam-files DIR, the directory that holds the hidden tests",
+            "--hidden-test requires --hidden-test-dir DIR, the directory that holds the tests",
             "Nothing was started. Put the hidden tests in their own untracked directory.",
         )
     if commits.is_tracked_or_ignored(repository, directory):
