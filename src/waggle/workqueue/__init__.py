@@ -2,6 +2,7 @@
 
 worker               takes tasks, runs attempts and lands their candidates
 worker_setup         a worker's options and dependencies
+worker_factory       builds those from the arguments and the target's policy
 scheduler            a worker's decisions, as pure functions
 decision_log         explains those decisions in the debug log
 attempt_planner      chooses the agent for a task's next attempt
@@ -23,10 +24,12 @@ gate                 keeps the branch tested
 branch_tests         runs the branch's tests
 target               finds, fetches and moves the target branch
 refs                 the local branches waggle/next and waggle/review
+saved_settings       the test settings for commands that run without a worker
 policy               the project's settings in .waggle.toml
 git_policy           signing and sign-off
 commit_message       the agent's message with waggle's trailers
 commit_hooks         runs the user's hooks in the sandbox
+landing_plan         decides what may land, and has it tested
 landing              signs the commits that land and moves the target
 pull_request_branch  the branch for `land --as`
 cleanup              removes directories that are no longer needed

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import os
+from collections.abc import Callable, Sequence
 
 from waggle.errors import WaggleError
+from waggle.space import LocalSpace
 from waggle.state.branch import FAILING_MAX, TreeCheck
 from waggle.testrunner import runner
-from waggle.testrunner.environments import SetupError
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.testrunner.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -21,6 +23,7 @@ from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count, format_truncated_list
 from waggle.workqueue.loader import compute_tests_digest
+from waggle.workqueue.target import WorkSettings
 from waggle.worktree import commits
 
 COLLAPSE_RATIO = 2
@@ -180,3 +183,20 @@ def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleErro
         "--setup CMD that installs what it needs. If the tests were removed on purpose, run the "
         "command again.",
     )
+
+
+def build_queue_tests(
+    space: LocalSpace,
+    test_env: TestEnvironment,
+    settings: WorkSettings,
+    directory: str,
+    on_setup: Callable[[str], None],
+    timeout_s: float = DEFAULT_TEST_TIMEOUT_S,
+) -> QueueTests:
+    """Return the tests that `settings` names, which check out trees below `directory`.
+
+    `on_setup` receives the progress messages of the setup command.
+    """
+    logs = space.get_run_path(os.path.basename(directory))
+    environments = EnvironmentCache(test_env, settings.setup, directory, logs, on_setup)
+    return QueueTests(SuiteRunner(space, environments, settings.tests, directory, timeout_s))

@@ -7,28 +7,26 @@ from functools import partial
 
 from waggle.commands import sandbox_options
 from waggle.commands.context import Context
+from waggle.commands.results.check import detect_test_commands
 from waggle.space import Draft
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
-from waggle.testrunner.suite_runner import SuiteRunner
-from waggle.workqueue.branch_tests import QueueTests
+from waggle.testrunner.runner import TestEnvironment
+from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.policy import WorkPolicy
 from waggle.workqueue.target import WorkSettings
 
 
+def resolve_test_commands(context: Context, work_policy: WorkPolicy) -> tuple[str, ...]:
+    """Return the policy's test commands in portable form, or else detect the project's own."""
+    commands = tuple(map(context.make_command_portable, work_policy.tests))
+    return commands or detect_test_commands(context, setup=work_policy.setup)
+
+
 def build_tests(
-    context: Context,
-    test_env: TestEnvironment,
-    settings: WorkSettings,
-    directory: str,
-    timeout_s: float = DEFAULT_TEST_TIMEOUT_S,
+    context: Context, test_env: TestEnvironment, settings: WorkSettings, directory: str
 ) -> QueueTests:
-    """Return the tests that `settings` names; they check trees out below `folder`."""
-    logs = context.space.get_run_path(os.path.basename(directory))
-    notify = partial(context.emit, "set_up")
-    environments = EnvironmentCache(test_env, settings.setup, directory, logs, notify)
-    return QueueTests(
-        SuiteRunner(context.space, environments, settings.tests, directory, timeout_s)
-    )
+    """Return the tests that `settings` names, which check out trees below `directory`."""
+    on_setup = partial(context.emit, "set_up")
+    return build_queue_tests(context.space, test_env, settings, directory, on_setup)
 
 
 async def open_tests(

@@ -1,10 +1,9 @@
-"""A worker's configuration, built from its options and the target's current `.waggle.toml`."""
+"""The options of `waggle work`, and how they combine with the target's `.waggle.toml`."""
 
 from __future__ import annotations
 
 import os
 import shutil
-from datetime import datetime, timedelta
 from functools import partial
 from typing import Annotated
 
@@ -12,14 +11,10 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
-from waggle.agents.credentials import LoginManager
-from waggle.agents.run_planning import anchor_command_paths
 from waggle.commands.context import Context
-from waggle.commands.landing.suites import build_tests
+from waggle.commands.landing.suites import resolve_test_commands
 from waggle.commands.operation import opt
 from waggle.commands.race.broker_launcher import BrokerLauncher
-from waggle.commands.results.check import detect_test_commands
 from waggle.commands.sandbox_options import (
     NoSandboxOpt,
     PortOpt,
@@ -28,16 +23,11 @@ from waggle.commands.sandbox_options import (
     WritableOpt,
 )
 from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.merge.tree_merge import MergeCache
 from waggle.sandbox.base import require_on_path
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
-from waggle.workqueue import policy, target
-from waggle.workqueue.attempts import AttemptContext
-from waggle.workqueue.delivery import DeliveryContext, ReviewPolicy
+from waggle.testrunner.runner import TestEnvironment
+from waggle.workqueue import policy
 from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
-from waggle.workqueue.target import WorkSettings
-from waggle.workqueue.worker_setup import WorkerConfig, WorkerOptions
+from waggle.workqueue.worker_factory import WorkerArguments, WorkerFactory
 
 
 class WorkRequest(Struct, frozen=True, kw_only=True):
@@ -146,117 +136,38 @@ def resolve_policy(
     return msgspec.structs.replace(effective_policy, agents=available)
 
 
-class WorkerConfigurator:
-    """Builds the configuration of a worker on this device."""
-
-    def __init__(
-        self,
-        context: Context,
-        request: WorkRequest,
-        test_env: TestEnvironment,
-        onto: str,
-        until_ms: int | None,
-        name: str,
-    ) -> None:
-        """Store the options. `onto` is the target branch's name, and `name` is the worker's."""
-        self.by = Agent(name=name)
-        self.logins = LoginManager(test_env.home, test_env.environ)
-        self._context = context
-        self._request = request
-        self._test_env = test_env
-        self._onto = onto
-        self._until_ms = until_ms
-        self._directory = os.path.join(context.worktrees_dir, context.space.replica[:12], name)
-        self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
-        self._effective_policy = self._loaded_policy.policy
-
-    async def reload(self, onto: str) -> WorkerConfig | None:
-        """Return the configuration for a new target commit, or None if its policy is unchanged.
-
-        Raise the same errors as reading and resolving the policy.
-        """
-        loaded_policy = policy.read_policy(self._context.repository, onto)
-        if loaded_policy == self._loaded_policy:
-            return None
-        effective_policy = resolve_policy(self._context, self._request, loaded_policy)
-        if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
-            self._context.emit("policy", f"{policy.POLICY_FILE} has changed: {changes}")
-        return self.build_config(loaded_policy, effective_policy, onto)
-
-    def build_config(
-        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, onto: str
-    ) -> WorkerConfig:
-        """Build the configuration that the worker uses from now on."""
-        call, request = self._context, self._request
-        commands = tuple(
-            map(call.make_command_portable, effective_policy.tests)
-        ) or detect_test_commands(call, setup=effective_policy.setup)
-        settings = WorkSettings(onto=self._onto, tests=commands, setup=effective_policy.setup)
-        target.save_settings(call.repository.store_dir, settings)
-        tests = build_tests(
-            call,
-            self._test_env,
-            settings,
-            self._directory,
-            request.timeout or DEFAULT_TEST_TIMEOUT_S,
-        )
-        agents = (
-            anchor_command_paths(agent, call.repository, onto, call.cwd)
-            for agent in effective_policy.agents
-        )
-        worker_options = WorkerOptions(
-            agents=tuple(agents),
-            onto=self._onto,
-            tests=commands,
-            jobs=request.jobs or len(effective_policy.agents),
-            race=request.race,
-            joins=not request.no_join,
-            labels=request.label,
-            until_ms=self._until_ms,
-            land=request.land,
-            budget_microusd=_to_microusd(effective_policy.budget.night),
-            task_microusd=_to_microusd(effective_policy.budget.task),
-            since_ms=_get_last_noon_ms(call.runtime.now_ms()),
-        )
-        options = RaceOptions(
-            directory=self._directory,
-            jobs=worker_options.jobs,
-            timeout_s=request.timeout or AGENT_TIMEOUT_S,
-            session=call.environ.get("WAGGLE_SESSION"),
-        )
-        reviews = ReviewPolicy(
-            reviewer=request.reviewer
-            and anchor_command_paths(request.reviewer, call.repository, onto, call.cwd),
-            pool=() if request.no_reviewer else worker_options.agents,
-            explain_operator_review=effective_policy.explain_required_review,
-        )
-        attempt_context = AttemptContext(
-            space=call.space,
-            by=self.by,
-            logins=self.logins,
-            open_brokers=partial(BrokerLauncher, call),
-            merge_cache=MergeCache(call.repository),
-            options=options,
-            delivery=DeliveryContext(
-                space=call.space,
-                by=self.by,
-                tests=tests,
-                reviews=reviews,
-                listen=call.on_event,
-                session=options.session,
-            ),
-            listen=call.on_event,
-        )
-        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
-        return WorkerConfig(options=worker_options, attempts=attempt_context, tests=tests)
-
-
-def _to_microusd(dollars: float | None) -> int | None:
-    return None if dollars is None else int(dollars * 1_000_000)
-
-
-def _get_last_noon_ms(now_ms: int) -> int:
-    """Return the most recent local noon, at which the daily budget period starts."""
-    now = datetime.fromtimestamp(now_ms / 1000).astimezone()
-    noon = now.replace(hour=12, minute=0, second=0, microsecond=0)
-    return int((noon - timedelta(days=noon > now)).timestamp() * 1000)
+def create_worker_factory(
+    context: Context,
+    request: WorkRequest,
+    test_env: TestEnvironment,
+    onto: str,
+    until_ms: int | None,
+    name: str,
+) -> WorkerFactory:
+    """Return the factory for the worker `name`, whose target branch is `onto`."""
+    arguments = WorkerArguments(
+        name=name,
+        onto=onto,
+        directory=os.path.join(context.worktrees_dir, context.space.replica[:12], name),
+        cwd=context.cwd,
+        jobs=request.jobs,
+        race=request.race,
+        joins=not request.no_join,
+        labels=request.label,
+        until_ms=until_ms,
+        land=request.land,
+        timeout_s=request.timeout,
+        reviewer=request.reviewer,
+        agents_review=not request.no_reviewer,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    return WorkerFactory(
+        context.space,
+        test_env,
+        arguments,
+        resolve_policy=partial(resolve_policy, context, request),
+        resolve_tests=partial(resolve_test_commands, context),
+        open_brokers=partial(BrokerLauncher, context),
+        listen=context.on_event,
+        now_ms=context.runtime.now_ms,
+    )

@@ -12,24 +12,26 @@ import msgspec
 
 from waggle.agents.event_log import wrap_with_event_log
 from waggle.agents.events import Event
-from waggle.commands import sandbox_options as boxes
+from waggle.commands import sandbox_options
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.landing.background_sync import sync_remotes
 from waggle.commands.landing.output import BranchShape, describe_branch, format_branch
 from waggle.commands.operation import operation
-from waggle.commands.worker.config import WorkerConfigurator, WorkRequest, resolve_policy
+from waggle.commands.worker.config import WorkRequest, create_worker_factory, resolve_policy
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ledger import factory, task_locks
 from waggle.sandbox.backend import describe_isolation
-from waggle.state.fields import read_write_ids as written_to
+from waggle.state.fields import read_write_ids
 from waggle.state.tasks import find_task
 from waggle.utils.model import Model
 from waggle.utils.process import get_termination_signals, schedule_on_signal
+from waggle.utils.text import format_count
 from waggle.workqueue import policy, target
 from waggle.workqueue.attempts import LEASE_S
 from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.worker import Worker
+from waggle.workqueue.worker_factory import WorkerFactory
 from waggle.workqueue.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
 
 
@@ -44,7 +46,7 @@ class Worked(Model, frozen=True, kw_only=True):
 
 
 def _format_worked(result: Worked) -> Iterator[str]:
-    yield f"started {result.started} agent{'s' * (result.started != 1)}"
+    yield f"started {format_count(result.started, 'agent')}"
     yield from format_branch(result.branch)
     if result.branch.results and not result.branch.stuck:
         yield (
@@ -74,21 +76,23 @@ def work(context: Context, request: WorkRequest) -> Worked:
     onto = target.resolve_target(repository, request.onto or "", context.environ)
     loaded_policy = policy.read_policy(repository, onto.commit)
     effective_policy = resolve_policy(context, request, loaded_policy)
-    sandbox_options = boxes.SandboxOptions(
+    options = sandbox_options.SandboxOptions(
         writable=request.writable,
         readable=request.readable,
         ports=request.port,
         enabled=not request.no_box,
     )
-    test_env = boxes.build_test_environment(context, sandbox_options)
+    test_env = sandbox_options.build_test_environment(context, options)
     if test_env.sandbox.kind != "box":
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
     with acquire_worker_name(repository.store_dir) as name:
         try:
-            configurator = WorkerConfigurator(context, request, test_env, onto.name, until_ms, name)
+            worker_factory = create_worker_factory(
+                context, request, test_env, onto.name, until_ms, name
+            )
             worker_run = _run_worker(
-                context, configurator, loaded_policy, effective_policy, onto.commit
+                context, worker_factory, loaded_policy, effective_policy, onto.commit
             )
             summary, branch = context.run_async(_run_until_signal(worker_run))
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
@@ -120,8 +124,8 @@ def _build_reservation_callbacks(context: Context, name: str) -> _ReservationArg
     def reserve(task: str) -> bool:
         with context.open_space() as space:
             try:
-                written = written_to(space.refresh_view(), task)
-                return task_locks.TaskReserver(space, writer).reserve(task, LEASE_S, written)[0]
+                write_ids = read_write_ids(space.refresh_view(), task)
+                return task_locks.TaskReserver(space, writer).reserve(task, LEASE_S, write_ids)[0]
             except WaggleError:
                 return True  # the ledger is unreachable, so rely on claims
 
@@ -176,7 +180,7 @@ async def _run_until_signal(
 
 async def _run_worker(
     context: Context,
-    configurator: WorkerConfigurator,
+    worker_factory: WorkerFactory,
     loaded_policy: LoadedPolicy,
     effective_policy: WorkPolicy,
     onto: str,
@@ -186,15 +190,15 @@ async def _run_worker(
         environ=context.environ,
         open_space=context.open_space,
         sync=partial(sync_remotes, context, {}),
-        reload_config=configurator.reload,
+        reload_config=worker_factory.reload_config,
         now_ms=context.runtime.now_ms,
         random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
         notify=context.emit,
-        **_build_reservation_callbacks(context, configurator.by.name),
+        **_build_reservation_callbacks(context, worker_factory.by.name),
     )
-    config = configurator.build_config(loaded_policy, effective_policy, onto)
+    config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     finished = asyncio.Event()
-    watcher = asyncio.create_task(configurator.logins.sync_periodically(finished))
+    watcher = asyncio.create_task(worker_factory.logins.sync_periodically(finished))
     try:
         summary = await Worker(worker_context, config, onto).run()
     finally:

@@ -1,0 +1,228 @@
+"""Decide what may land: build the commits, and check that they are accepted and tested.
+
+No ref of the user's moves here; landing.py does that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.ranking.verdicts import format_verdict
+from waggle.space import LocalSpace
+from waggle.state.branch import TreeCheck, list_tree_test_results
+from waggle.testrunner.verdict import format_failing
+from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.blame import find_shortfall
+from waggle.workqueue.branch import build_candidate_commit
+from waggle.workqueue.loader import compute_tests_digest, load_queue_state
+from waggle.workqueue.model import QueuedCandidate, QueueState
+from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.target import WorkSettings
+from waggle.worktree import commits
+
+_FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
+
+RunTests = Callable[[WorkSettings, str, str, Sequence[str]], TreeCheck]
+"""Given settings, a base, a tip and the candidates between them, tests the tip and logs the run."""
+
+
+class LandingPlan(Struct, frozen=True, kw_only=True):
+    """Tested commits on top of the target, ready to be pushed."""
+
+    tip: str
+    candidates: list[str]
+    already_failing: tuple[str, ...]
+    """Tests that fail on `tip` and are excused because the target failed them too."""
+
+
+def take_tested_snapshot(
+    *,
+    refresh: Callable[[], Snapshot],
+    load_settings: Callable[[], WorkSettings],
+    run_tests: RunTests,
+    sync: Callable[[], object],
+) -> Snapshot:
+    """Return a snapshot whose branch may land, testing it first if necessary.
+
+    `refresh` takes a snapshot, which may add tests to the settings. Raise `failed` if the branch
+    may not land, and `busy` if it changed while the tests ran.
+    """
+    snapshot = refresh()
+    _check_landable(snapshot)
+    settings = load_settings()
+    if not snapshot.branch.commits or snapshot.is_tested or not settings.tests:
+        return snapshot
+    _check_passed(
+        run_tests(settings, snapshot.target.commit, snapshot.tip, snapshot.branch.candidates)
+    )
+    # A passing run is not enough: the snapshot also compares the number of tests.
+    sync()
+    fresh = refresh()
+    _check_landable(fresh)
+    if fresh.is_tested:
+        return fresh
+    if fresh.tip != snapshot.tip:
+        raise WaggleError(
+            "busy",
+            f"nothing landed: {fresh.target.name} or the queue changed while the tests ran",
+            "Run the command again to test the current branch.",
+        )
+    raise WaggleError(
+        "failed",
+        "nothing landed: the branch runs fewer tests than expected from the target and its "
+        "candidates",
+        _FIND_CULPRIT_HINT,
+    )
+
+
+def plan_single_candidate(
+    space: LocalSpace,
+    repository: Repository,
+    snapshot: Snapshot,
+    candidate: str,
+    settings: WorkSettings,
+    run_tests: RunTests,
+) -> LandingPlan:
+    """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
+    base = snapshot.target.commit
+    candidates = [*_list_unlanded_dependencies(snapshot.with_review(), candidate), candidate]
+    tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
+    tree = commits.get_tree_id(repository, tip)
+    if settings.tests and tree not in snapshot.queue.passing:
+        _check_passed(run_tests(settings, base, tip, candidates))
+    queue = load_queue_state(space, settings.tests)
+    if shortfall := find_shortfall(queue, snapshot.trees[0], tree, candidates):
+        raise WaggleError(
+            "failed",
+            f"nothing was pushed: {shortfall} with {shorten_id(candidate)} on "
+            f"{snapshot.target.name}",
+            "A test may shadow another of the same name. Run `waggle work` to have an agent "
+            "rebase it.",
+        )
+    db = space.refresh_view()
+    checks = list_tree_test_results(
+        db, compute_tests_digest(settings.tests), get_trusted_replicas(db, space.replica)
+    )
+    passed = [check for check in checks if check.tree == tree and not check.exit]
+    already_failing = tuple(dict.fromkeys(name for check in passed for name in check.failing))
+    return LandingPlan(tip=tip, candidates=candidates, already_failing=already_failing)
+
+
+def merge_race_candidate(
+    space: LocalSpace,
+    repository: Repository,
+    candidate: str,
+    *,
+    race_base: str | None,
+    head: str,
+    settings: WorkSettings,
+    run_tests: RunTests,
+) -> str:
+    """Merge a race's `candidate` onto `head` and return the tip. Retest it if `head` has moved."""
+    queue = load_queue_state(space, settings.tests)
+    tip = _merge_candidates_onto(queue, repository, head, [candidate])
+    _check_accepted(queue.candidates[candidate])
+    if head != race_base and settings.tests:
+        _check_passed(run_tests(settings, head, tip, [candidate]))
+    return tip
+
+
+def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> int:
+    """Count the open tasks with a candidate in review, apart from those of `included`."""
+    queue = snapshot.queue
+    tasks = {candidate.task for candidate in queue.candidates.values() if candidate.awaits_review}
+    tasks -= {
+        *snapshot.branch.candidate_by_task,
+        *(queue.candidates[candidate].task for candidate in included),
+    }
+    return sum(task in queue.tasks and not queue.tasks[task].dropped for task in tasks)
+
+
+def _check_passed(check: TreeCheck) -> None:
+    if check.exit:
+        raise WaggleError(
+            "failed",
+            f"nothing landed: {format_failing(check.failing)} on the branch",
+            _FIND_CULPRIT_HINT,
+        )
+
+
+def _check_landable(snapshot: Snapshot) -> None:
+    if snapshot.branch.blocked_reason:
+        raise WaggleError(
+            "failed",
+            f"nothing landed: {snapshot.branch.blocked_reason}",
+            "Revert it manually with `git revert`, or approve the candidate again.",
+        )
+    for candidate in snapshot.branch.candidates:
+        _check_accepted(snapshot.queue.candidates[candidate])
+
+
+def _check_accepted(candidate: QueuedCandidate) -> None:
+    """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
+    if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
+        return
+    name, verdict = shorten_id(candidate.id), sanitize_line(format_verdict(candidate.verdict), 300)
+    raise WaggleError(
+        "failed",
+        f"nothing landed: candidate {name} is not accepted ({verdict})",
+        f"Read `waggle diff {name}`, run `waggle approve {name}` or"
+        f" `waggle reject {name} --reason TEXT`, then `waggle land`.",
+    )
+
+
+def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[str]:
+    """Return the candidates that a candidate depends on and the target lacks, in branch order."""
+    queue, branch = snapshot.queue, snapshot.branch
+    required = set[str]()
+    pending = [queue.candidates[candidate_id].task] if candidate_id in queue.candidates else []
+    while pending:
+        task = queue.tasks.get(pending.pop())
+        for item in task.depends if task else ():
+            if item not in required:
+                required.add(item)
+                pending.append(item)
+    return [item for item in branch.candidates if queue.candidates[item].task in required]
+
+
+def _merge_candidates_onto(
+    queue: QueueState, repository: Repository, onto: str, candidates: Sequence[str]
+) -> str:
+    """Merge `candidates` onto a commit and return the new tip."""
+    tree = MergeCache(repository).open_tree(onto)
+    new_commits: list[NewCommit] = []
+    for candidate_id in candidates:
+        new_commit = _build_merge_commit(queue, candidate_id, tree)
+        if new_commit is not None:
+            new_commits.append(new_commit)
+    written = write_commits(repository, onto, new_commits)
+    return written[-1].commit if written else onto
+
+
+def _build_merge_commit(queue: QueueState, candidate_id: str, tree: MemoryTree) -> NewCommit | None:
+    candidate = queue.candidates.get(candidate_id)
+    if candidate is None:
+        raise WaggleError(
+            "not_found",
+            f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do not "
+            "trust",
+            "Inspect it with `waggle show`. To accept a device's candidates, run `waggle members "
+            "trust`.",
+        )
+    changes = tree.merge(candidate.base, candidate.commit)
+    if isinstance(changes, MergeConflict):
+        raise WaggleError(
+            "failed",
+            f"{shorten_id(candidate_id)} now conflicts with the target: "
+            f"{format_truncated_list(changes.paths, 5)}",
+            "Nothing was changed. Run `waggle work` to have an agent rebase it.",
+        )
+    return (
+        build_candidate_commit(queue.tasks[candidate.task], candidate, changes) if changes else None
+    )

@@ -1,0 +1,181 @@
+"""Build a worker's configuration from its arguments and the target's current `.waggle.toml`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+
+from msgspec import Struct
+
+from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
+from waggle.agents.credentials import LoginManager
+from waggle.agents.events import Event
+from waggle.agents.run_planning import anchor_command_paths
+from waggle.log.entry import Agent
+from waggle.merge.tree_merge import MergeCache
+from waggle.space import LocalSpace
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.workqueue import policy, target
+from waggle.workqueue.attempts import AttemptContext, ClosableBrokers
+from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.delivery import DeliveryContext, ReviewPolicy
+from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.worker_setup import WorkerConfig, WorkerOptions
+
+
+class WorkerArguments(Struct, frozen=True, kw_only=True):
+    """The part of a worker's configuration that does not change with the target's policy."""
+
+    name: str
+    onto: str
+    """The name of the target branch."""
+    directory: str
+    """The directory for the worker's checkouts."""
+    cwd: str
+    """The directory that relative paths in agent commands refer to."""
+    jobs: int | None
+    """The number of concurrent agents, or None for one of each."""
+    race: int
+    joins: bool
+    labels: tuple[str, ...]
+    until_ms: int | None
+    land: bool
+    timeout_s: float | None
+    """The limit for each agent and test run, or None for their defaults."""
+    reviewer: str | None
+    """The agent that reviews every passing candidate."""
+    agents_review: bool
+    """Whether the worker's own agents may review what the tests cannot decide."""
+    session: str | None
+
+
+class WorkerFactory:
+    """Builds a worker's configuration, and rebuilds it when the target's policy changes."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        test_env: TestEnvironment,
+        arguments: WorkerArguments,
+        *,
+        resolve_policy: Callable[[LoadedPolicy], WorkPolicy],
+        resolve_tests: Callable[[WorkPolicy], tuple[str, ...]],
+        open_brokers: Callable[[str], ClosableBrokers],
+        listen: Callable[[Event], None],
+        now_ms: Callable[[], int],
+    ) -> None:
+        """Store the dependencies.
+
+        `resolve_policy` combines the target's policy with the user's options, and `resolve_tests`
+        returns the test commands to run under the combined policy.
+        """
+        self.by = Agent(name=arguments.name)
+        self.logins = LoginManager(test_env.home, test_env.environ)
+        self._space = space
+        self._test_env = test_env
+        self._repository = test_env.repository
+        self._arguments = arguments
+        self._resolve_policy = resolve_policy
+        self._resolve_tests = resolve_tests
+        self._open_brokers = open_brokers
+        self._listen = listen
+        self._now_ms = now_ms
+        self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
+        self._effective_policy = self._loaded_policy.policy
+
+    async def reload_config(self, target_commit: str) -> WorkerConfig | None:
+        """Return the configuration for a new target commit, or None if its policy is unchanged.
+
+        Raise the same errors as reading and resolving the policy.
+        """
+        loaded_policy = policy.read_policy(self._repository, target_commit)
+        if loaded_policy == self._loaded_policy:
+            return None
+        effective_policy = self._resolve_policy(loaded_policy)
+        if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
+            message = f"{policy.POLICY_FILE} has changed: {changes}"
+            self._listen(Event(event="policy", task="", message=message))
+        return self.build_config(loaded_policy, effective_policy, target_commit)
+
+    def build_config(
+        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
+    ) -> WorkerConfig:
+        """Build the configuration that the worker uses from now on, and save its test settings."""
+        arguments = self._arguments
+        commands = self._resolve_tests(effective_policy)
+        settings = WorkSettings(onto=arguments.onto, tests=commands, setup=effective_policy.setup)
+        target.save_settings(self._repository.store_dir, settings)
+        tests = build_queue_tests(
+            self._space,
+            self._test_env,
+            settings,
+            arguments.directory,
+            lambda message: self._listen(Event(event="set_up", task="", message=message)),
+            arguments.timeout_s or DEFAULT_TEST_TIMEOUT_S,
+        )
+        options = WorkerOptions(
+            agents=tuple(
+                self._anchor_paths(agent, target_commit) for agent in effective_policy.agents
+            ),
+            onto=arguments.onto,
+            tests=commands,
+            jobs=arguments.jobs or len(effective_policy.agents),
+            race=arguments.race,
+            joins=arguments.joins,
+            labels=arguments.labels,
+            until_ms=arguments.until_ms,
+            land=arguments.land,
+            budget_microusd=_to_microusd(effective_policy.budget.night),
+            task_microusd=_to_microusd(effective_policy.budget.task),
+            since_ms=_get_last_noon_ms(self._now_ms()),
+        )
+        reviews = ReviewPolicy(
+            reviewer=arguments.reviewer and self._anchor_paths(arguments.reviewer, target_commit),
+            pool=options.agents if arguments.agents_review else (),
+            explain_operator_review=effective_policy.explain_required_review,
+        )
+        attempts = self._build_attempt_context(options.jobs, tests, reviews)
+        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
+        return WorkerConfig(options=options, attempts=attempts, tests=tests)
+
+    def _anchor_paths(self, agent: str, target_commit: str) -> str:
+        return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)
+
+    def _build_attempt_context(
+        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy
+    ) -> AttemptContext:
+        arguments = self._arguments
+        return AttemptContext(
+            space=self._space,
+            by=self.by,
+            logins=self.logins,
+            open_brokers=self._open_brokers,
+            merge_cache=MergeCache(self._repository),
+            options=RaceOptions(
+                directory=arguments.directory,
+                jobs=jobs,
+                timeout_s=arguments.timeout_s or AGENT_TIMEOUT_S,
+                session=arguments.session,
+            ),
+            delivery=DeliveryContext(
+                space=self._space,
+                by=self.by,
+                tests=tests,
+                reviews=reviews,
+                listen=self._listen,
+                session=arguments.session,
+            ),
+            listen=self._listen,
+        )
+
+
+def _to_microusd(dollars: float | None) -> int | None:
+    return None if dollars is None else int(dollars * 1_000_000)
+
+
+def _get_last_noon_ms(now_ms: int) -> int:
+    """Return the most recent local noon, at which the daily budget period starts."""
+    now = datetime.fromtimestamp(now_ms / 1000).astimezone()
+    noon = now.replace(hour=12, minute=0, second=0, microsecond=0)
+    return int((noon - timedelta(days=noon > now)).timestamp() * 1000)
