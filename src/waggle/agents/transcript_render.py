@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from waggle.agents.client_errors import ClientErrorKind
-from waggle.agents.self_reported_tests import TestCountReader
+from waggle.agents.self_reported_tests import PassCountReader
 from waggle.agents.transcript_parser import TranscriptReader
 from waggle.utils.model import Model
 
@@ -72,7 +72,7 @@ def _collapse_blank_lines(rows: Sequence[str]) -> Iterator[str]:
         has_started, has_gap = True, False
 
 
-class _PassageCollector(TestCountReader):
+class _PassageCollector(PassCountReader):
     """A transcript reader that keeps every message and tool call."""
 
     def __init__(self, client: str | None, now: Callable[[], datetime], *, directory: str) -> None:
