@@ -50,12 +50,12 @@ class MethodGroup:
     _prefix = ""
 
     def __init__(self, open_context: ContextOpener, prefix: str = "") -> None:
-        self._opening = open_context
-        self._words = prefix
+        self._context_opener = open_context
+        self._prefix = prefix
 
     def __getattr__(self, name: str) -> MethodGroup:
         """Return the command or command group called `name`."""
-        full_name = f"{self._words} {name.rstrip('_')}".strip()
+        full_name = f"{self._prefix} {name.rstrip('_')}".strip()
         if full_name in NON_METHOD_COMMANDS:
             raise AttributeError(
                 f"{full_name!r} is not a method; use {NON_METHOD_COMMANDS[full_name]}"
@@ -64,21 +64,21 @@ class MethodGroup:
             f"{method} ".startswith(f"{full_name} ") for method in METHODS
         ):
             raise AttributeError(f"waggle has no command {full_name!r}")
-        group = MethodGroup(self._opening, full_name)
+        group = MethodGroup(self._context_opener, full_name)
         if full_name in METHODS:
             group.__doc__ = load_command(full_name).description
         return group
 
     def __repr__(self) -> str:
         description = (
-            load_command(self._words).description
-            if self._words in METHODS
-            else ", ".join(self._following())
+            load_command(self._prefix).description
+            if self._prefix in METHODS
+            else ", ".join(self._list_subcommands())
         )
-        return f"<{self._words}: {description}>"
+        return f"<{self._prefix}: {description}>"
 
     def _list_subcommands(self) -> list[str]:
-        prefix = f"{self._words} ".lstrip()
+        prefix = f"{self._prefix} ".lstrip()
         names = {
             method.removeprefix(prefix).split()[0]
             for method in METHODS
@@ -87,29 +87,32 @@ class MethodGroup:
         return sorted(map(to_python_name, names))
 
     def __dir__(self) -> list[str]:
-        return [*super().__dir__(), *self._following()]
+        return [*super().__dir__(), *self._list_subcommands()]
 
     @property
     def __signature__(self) -> inspect.Signature:
         """The signature that notebooks show. Editors read methods.pyi instead."""
-        if self._words not in METHODS:
+        if self._prefix not in METHODS:
             raise AttributeError
-        return build_signature(load_command(self._words))
+        return build_signature(load_command(self._prefix))
 
     def __call__(
         self, *args: object, by: str | Agent | None = None, key: str | None = None, **given: object
     ) -> Struct:
         """Run the command as the agent `by`. Repeating a `key` returns the first result."""
-        if self._words not in METHODS:
+        if self._prefix not in METHODS:
             raise TypeError(
-                f"{self._words!r} is a command group; call one of: {', '.join(self._following())}"
+                f"{self._prefix!r} is a command group; call one of: {', '.join(self._list_subcommands())}"
             )
-        operation = load_command(self._words)
+        operation = load_command(self._prefix)
         request = build_request(operation, args, given)
 
         def run_command() -> Struct:
-            with translate_errors(operation), self._opening(by, key, reads=operation.reads) as call:
-                result: Struct = call.execute(operation, request)
+            with (
+                translate_errors(operation),
+                self._context_opener(by, key, reads=operation.reads) as context,
+            ):
+                result: Struct = context.execute(operation, request)
                 return result
 
         if operation.progress_style == "nothing" or not _is_loop_running():

@@ -39,19 +39,21 @@ NEWEST_VERSION = "2026-07-28"
 """The version in which each request identifies its client in `_meta`."""
 _META_PREFIX = "io.modelcontextprotocol/"
 _SERVER_INFO = {"name": "waggle", "version": __version__}
-_CAPABILITIES = {"resources": {"listChanged": False, "subscribe": False}, "tools": {"listChanged": False}}  # fmt: skip  # noqa: E501
+_CAPABILITIES = {
+    "resources": {"listChanged": False, "subscribe": False},
+    "tools": {"listChanged": False},
+}
 _STORE_METHODS = {
     "tools/call", "resources/list", "resources/templates/list", "resources/read",
 }  # fmt: skip
 
-PARSE_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, INVALID_PARAMS, INTERNAL_ERROR = (
-    -32700,
-    -32600,
-    -32601,
-    -32602,
-    -32603,
-)
-UNSUPPORTED_VERSION, STOPPED = -32022, -32000
+PARSE_ERROR = -32700
+INVALID_REQUEST = -32600
+METHOD_NOT_FOUND = -32601
+INVALID_PARAMS = -32602
+INTERNAL_ERROR = -32603
+UNSUPPORTED_VERSION = -32022
+STOPPED = -32000
 SHUTDOWN_GRACE_S = 1.5
 """How long running calls may continue after the client disconnects. Clients wait 2 s."""
 KEEPALIVE_S = 20.0
@@ -122,7 +124,7 @@ class Session:
         self._finished = threading.Event()
         self._keepalive_thread: threading.Thread | None = None
 
-    # --- --- messages ------------------------------------------------------------------------------
+    # --- messages ------------------------------------------------------------------------------
 
     def receive_line(self, line: bytes) -> None:
         """Handle one line. Everything except tool calls and resources is answered immediately."""
@@ -355,7 +357,7 @@ class Session:
                 method = "notifications/progress"
                 self._send_message({"jsonrpc": "2.0", "method": method, "params": params})
 
-    # --- --- shutdown --------------------------------------------------------------------------------
+    # --- shutdown --------------------------------------------------------------------------------
 
     def finish(self) -> None:
         """Wait SHUTDOWN_GRACE_S for pending requests, then stop the rest with an error.

@@ -22,7 +22,7 @@ class ClientActivity(Struct, frozen=True, kw_only=True):
     """One client's activity during the charted period."""
 
     name: str
-    results: int
+    candidates: int
     cost_microusd: int | None
     """None if the client reports no cost."""
     bars: tuple[Bar, ...]
@@ -39,7 +39,7 @@ def summarize_activity(
     activities = [
         _summarize_client(name, group, begin_ms, end_ms) for name, group in groups.items()
     ]
-    return sorted(activities, key=lambda activity: (-activity.results, activity.name))
+    return sorted(activities, key=lambda activity: (-activity.candidates, activity.name))
 
 
 def _summarize_client(
@@ -69,7 +69,7 @@ def _summarize_client(
     pause_notes = [run.note for run in runs if run.status == "paused" and run.note]
     return ClientActivity(
         name=name,
-        results=sum(run.candidate is not None for run in runs),
+        candidates=sum(run.candidate is not None for run in runs),
         cost_microusd=sum(costs) if costs else None,
         bars=(*build_bars(paused, paused=True), *build_bars(worked, paused=False)),
         note=pause_notes[-1] if pause_notes else "",

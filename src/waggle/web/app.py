@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 Page: TypeAlias = Callable[[Context, PageRequest], PageView]
 PAGES: dict[str, Page] = {
     "/": pages.build_overview_page,
-    "/next": pages.build_branch_page,
+    "/next": pages.build_merge_queue_page,
     "/tasks": pages.build_task_board_page,
     "/task/{task}": compare_page.build_task_page,
     "/race/{task}": race_page.build_race_page,
@@ -67,6 +67,9 @@ def create_app(site: Site) -> Starlette:
 
 def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
     def handle_request(request: Request) -> Response:
+        # Read the actions before the data. Otherwise an action that ends in between would be shown
+        # as finished on a page that lacks its result, and that page would not reload.
+        actions = site.actions.list_visible(request.query_params.get("action", ""))
         with site.open_context() as context:
             page_request = PageRequest(
                 path=request.path_params,
@@ -75,9 +78,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
             )
             try:
                 view = page(context, page_request)
-                return HTMLResponse(
-                    site.render_page(context, view, page_request.get_query("said")), view.status
-                )
+                return HTMLResponse(site.render_page(context, view, actions), view.status)
             except WaggleError as error:
                 view = _build_error_view(error)
             except Exception as error:  # noqa: BLE001 - report a bug like any other error
@@ -87,7 +88,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
                         error, "Please report this bug and include the output of `waggle web`."
                     )
                 )
-            return HTMLResponse(site.render_page(context, view), view.status)
+            return HTMLResponse(site.render_page(context, view, actions), view.status)
 
     return handle_request
 
@@ -125,9 +126,9 @@ async def _handle_form(request: Request) -> Response:
     back = (fields.get("back") or ["/"])[0]
     path = back if back.startswith("/") and not back.startswith("//") else "/"
     separator = "&" if "?" in path else "?"
-    return RedirectResponse(f"{site.root}{path}{separator}said={action.key}", 303)
+    return RedirectResponse(f"{site.root}{path}{separator}action={action.key}", 303)
 
 
 def _render_error_page(site: Site, error: WaggleError) -> str:
     with site.open_context() as context:
-        return site.render_page(context, _build_error_view(error))
+        return site.render_page(context, _build_error_view(error), site.actions.running)

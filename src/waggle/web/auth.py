@@ -24,7 +24,7 @@ SECURITY_HEADERS = {
     "Content-Security-Policy": "; ".join(
         [
             "default-src 'none'",
-            *(f"{one}-src {_SELF_SOURCE}" for one in _CSP_DIRECTIVES),
+            *(f"{kind}-src {_SELF_SOURCE}" for kind in _CSP_DIRECTIVES),
             f"form-action {_SELF_SOURCE}",
             "base-uri 'none'",
             "frame-ancestors 'none'",

@@ -63,10 +63,10 @@ class CandidateRow(Struct, frozen=True, kw_only=True):
     """Its content, if it is text rather than a change to files."""
     lines: str
     visible: PassCount | None
-    kept_back: PassCount | None
+    hidden: PassCount | None
     flags: Sequence[str] = ()
     rank: int = 0
-    claims: int | None = None
+    confidence: int | None = None
     ups: int = 0
     downs: int = 0
     duration_ms: int = 0
@@ -82,14 +82,14 @@ class PassCount(Struct, frozen=True):
     """The number of passing tests and the total."""
 
     passed: int
-    of: int
+    total: int
 
 
 class Comparison(Struct, frozen=True, kw_only=True):
     """The leader, and the candidate that passes the most tests that the leader fails."""
 
     leader: int
-    rival: int | None
+    challenger: int | None
     more: int = 0
     """The number of tests that the other candidate passes and the leader fails."""
     fewer: int = 0
@@ -110,11 +110,9 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     comparison = _find_best_challenger(groups, columns)
     if names_hidden:
         rows = [_anonymize_row(row, n) for n, row in enumerate(rows)]
-        comparison = Comparison(leader=0, rival=1 if len(rows) > 1 else None)
-    chosen, test_matrix = (
-        _select_rows_to_compare(request, rows, comparison),
-        result_matrix.arrange_matrix(columns),
-    )
+        comparison = Comparison(leader=0, challenger=1 if len(rows) > 1 else None)
+    chosen = _select_rows_to_compare(request, rows, comparison)
+    test_matrix = result_matrix.arrange_matrix(columns)
     diff = _build_side_by_side(context, request, task, [rows[n] for n in chosen])
     tooltip_rows = TITLES_MAX // max(len(test_matrix.columns), 1)
     queue_status = (
@@ -122,29 +120,29 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     )
     ranked = [] if names_hidden else [place.candidate for place in outcome.places]
     return PageView(
-        template="task.html",
+        template="compare.html",
         title=task.body.title,
         nav="tasks",
         values={
             "task": task,
-            "found": None if names_hidden else outcome,
-            "hidden": names_hidden,
+            "outcome": None if names_hidden else outcome,
+            "names_hidden": names_hidden,
             "rows": rows,
             "matrix": test_matrix,
-            "titled": tooltip_rows,
+            "tooltip_rows": tooltip_rows,
             "paths": {
                 n: result_matrix.draw_row_paths(test_matrix, n)
                 for n in range(tooltip_rows, len(rows))
             },
-            "tests": _list_failing_tests(test_matrix.columns, rows),
+            "failing_tests": _list_failing_tests(test_matrix.columns, rows),
             "base_counts": _count_baseline_passes(columns),
-            "against": comparison,
+            "comparison": comparison,
             "chosen": chosen,
             "compared": diff,
-            "spot": request.get_query("at"),
-            "about": _parse_comment_anchor(request, diff),
+            "anchor_id": request.get_query("at"),
+            "anchor": _parse_comment_anchor(request, diff),
             "question": None if names_hidden else _find_tiebreak_question(request, task),
-            "agent_asks": "" if names_hidden else _find_agent_question(request, task),
+            "agent_question": "" if names_hidden else _find_agent_question(request, task),
             "queue_state": queue_status.state if queue_status and queue_status.result else "",
             "diffs": {
                 review_diff.candidate: review_diff
@@ -154,7 +152,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "has_runs": bool(list_runs(context.space.refresh_view(), task.id)),
             "applied": None if names_hidden else _find_applied_author(context, task),
             # Running actions would reveal agent names.
-            **({"acts": ()} if names_hidden else {}),
+            **({"actions": ()} if names_hidden else {}),
         },
     )
 
@@ -206,10 +204,10 @@ def _build_candidate_rows(
                 text=None if files else _decode_candidate_text(first),
                 lines=size_labels[n],
                 visible=PassCount(*visible) if visible else fallback_counts[0],
-                kept_back=PassCount(*hidden) if hidden else fallback_counts[1],
+                hidden=PassCount(*hidden) if hidden else fallback_counts[1],
                 flags=tuple(_iter_candidate_flags(first, run)),
                 rank=n + 1,
-                claims=first.confidence,
+                confidence=first.confidence,
                 ups=sum(votes.ups for place in group for votes in place.candidate.votes),
                 downs=sum(votes.downs for place in group for votes in place.candidate.votes),
                 duration_ms=run.duration_ms if run else 0,
@@ -385,12 +383,12 @@ def _find_best_challenger(
     """Pick the candidate that passes most of the leader's failures, or else the runner-up."""
     eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
     if not eligible:
-        return Comparison(leader=0, rival=1 if len(groups) > 1 else None)
+        return Comparison(leader=0, challenger=1 if len(groups) > 1 else None)
     extra_passes = {n: len(result_matrix.find_extra_passes(columns, n, 0)) for n in eligible}
     challenger = max(eligible, key=lambda n: (extra_passes[n], -n))
     return Comparison(
         leader=0,
-        rival=challenger,
+        challenger=challenger,
         more=extra_passes[challenger],
         fewer=len(result_matrix.find_extra_passes(columns, 0, challenger)),
     )
@@ -420,7 +418,7 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
         text=row.text,
         lines=row.lines,
         visible=row.visible,
-        kept_back=row.kept_back,
+        hidden=row.hidden,
     )
 
 
@@ -430,8 +428,8 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
 class OpinionRow(Struct, frozen=True, kw_only=True):
     """A voter's reason for or against a candidate."""
 
-    of: str
-    by: str
+    candidate: str
+    voter: str
     is_for: bool
     reason: str
 
@@ -440,8 +438,8 @@ def _list_opinions(context: Context, groups: Sequence[Sequence[Place]]) -> list[
     names = {place.candidate.id: place.candidate.name for group in groups for place in group}
     return [
         OpinionRow(
-            of=names[opinion.candidate],
-            by=format_writer(opinion.voter, context.space.replica),
+            candidate=names[opinion.candidate],
+            voter=format_writer(opinion.voter, context.space.replica),
             is_for=opinion.score > 50,
             reason=opinion.reason,
         )
@@ -479,7 +477,7 @@ def _select_rows_to_compare(
 ) -> list[int]:
     """Return the rows to show side by side: those requested, or the leader and challenger."""
     indexes = []
-    for name, default in (("a", comparison.leader), ("b", comparison.rival)):
+    for name, default in (("a", comparison.leader), ("b", comparison.challenger)):
         prefix = request.get_query(name)
         matches = (n for n, row in enumerate(rows) if prefix and row.id.startswith(prefix))
         indexes.append(next(matches, default))
@@ -574,14 +572,14 @@ def _build_page_without_candidates(context: Context, task: Task, question: str) 
         context.space.refresh_view(), [item.id for item in details.needs]
     )
     return PageView(
-        template="assignment.html",
+        template="task_details.html",
         title=task.body.title,
         nav="tasks",
         values={
-            "found": details,
+            "details": details,
             "titles": {item.id: item.body.title for item in dependencies},
-            "tries": attempts,
-            "agent_asks": question,
+            "attempts": attempts,
+            "agent_question": question,
             "has_runs": bool(attempts),
         },
     )

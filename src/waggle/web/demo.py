@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.landing.output import format_branch
-from waggle.commands.race.demo import build_agent_command
-from waggle.commands.race.demo import prepare_demo as prepared
+from waggle.commands.race.demo import build_agent_command, prepare_demo
 from waggle.commands.race.output import RaceResult, format_race
 from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
@@ -29,7 +28,7 @@ from waggle.store import operator_key
 if TYPE_CHECKING:
     from waggle.web.site import Site
 
-DEMO_PASSPHRASE = "bees"
+DEMO_PASSPHRASE = "bees"  # noqa: S105 - printed at startup
 """The operator passphrase in the demo."""
 _CONFLICTING_FACTS = {
     "operators": ("20", "the timetable"),
@@ -38,9 +37,9 @@ _CONFLICTING_FACTS = {
 """The conflicting values that two agents record for one fact, with their sources."""
 
 
-def prepare_demo(context: Context) -> tuple[Context, Callable[[Site], None]]:
+def prepare_web_demo(context: Context) -> tuple[Context, Callable[[Site], None]]:
     """Create the demo project. Return its context and a function that starts its race."""
-    demo_context, race_request = prepared(context, None)
+    demo_context, race_request = prepare_demo(context, None)
     ensure_store(demo_context)
     operator_key.load_private_key(demo_context.environ, lambda _question: DEMO_PASSPHRASE)
     context.emit("demo", f"the operator passphrase for this demo is {DEMO_PASSPHRASE!r}")

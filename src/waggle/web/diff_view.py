@@ -56,12 +56,12 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
     old_blob: str
     """Empty if the file is not in the base."""
     blob: str
-    what: str
+    description: str
     """A description of the change to the file itself, such as "deleted"."""
     patch: str
     added: int
-    gone: int
-    opaque: str
+    removed: int
+    skip_reason: str
     """The reason why no lines are shown, if any."""
 
     def parse_patch(self, max_lines: int) -> Sequence[Edit]:
@@ -89,17 +89,17 @@ def read_changed_files(
         # Git prints a type change, such as a file that became a symlink, as two patches.
         sections = [next(parts, b"").partition(b"\n@@") for _ in range(1 + (status == "T"))]
         bodies = [body for _, _, body in sections if body]
-        is_opaque = any(b"\nbinary, " in header for header, _, _ in sections)
+        is_binary = any(b"\nbinary, " in header for header, _, _ in sections)
         changes[old_path] = CandidateFileChange(
             path=path,
             old_path=old_path,
             old_blob="" if old_mode == ABSENT else old_blob,
             blob=blob,
-            what=_describe_file_status(status, old_mode, mode, old_path),
+            description=_describe_file_status(status, old_mode, mode, old_path),
             patch=_join_hunks(bodies),
             added=sum(body.count(b"\n+") for body in bodies),
-            gone=sum(body.count(b"\n-") for body in bodies),
-            opaque="binary file" if is_opaque else "",
+            removed=sum(body.count(b"\n-") for body in bodies),
+            skip_reason="binary file" if is_binary else "",
         )
     return changes
 
@@ -149,12 +149,12 @@ class ComparedFile(Struct, frozen=True, kw_only=True):
     path: str
     left: CandidateFileChange | None
     right: CandidateFileChange | None
-    obeyed: str
+    warning: str
     """If one of the user's tools runs or obeys this file, which tool and how."""
     hunks: Sequence[Sequence[RenderedRow]] = ()
-    rest: int = 0
+    omitted: int = 0
     """The number of changed lines that are not shown."""
-    opaque: str = ""
+    skip_reason: str = ""
     """The reason why no lines are shown, if any."""
 
     @property
@@ -166,7 +166,7 @@ class ComparedFile(Struct, frozen=True, kw_only=True):
     @property
     def lines(self) -> int:
         """The total number of changed lines on both sides."""
-        return sum(side.added + side.gone for side in (self.left, self.right) if side)
+        return sum(side.added + side.removed for side in (self.left, self.right) if side)
 
 
 class SideBySide(Struct, frozen=True, kw_only=True):
@@ -209,10 +209,10 @@ def _build_compared_file(
     sensitive: Mapping[str, str],
 ) -> ComparedFile:
     paths = [to_display_path(side.path) for side in pair if side]
-    opaque = next((side.opaque for side in pair if side and side.opaque), "")
+    skip_reason = next((side.skip_reason for side in pair if side and side.skip_reason), "")
     warning = next((sensitive[path] for path in paths if path in sensitive), "")
     return ComparedFile(
-        n=0, path=paths[0], left=pair[0], right=pair[1], obeyed=warning, opaque=opaque
+        n=0, path=paths[0], left=pair[0], right=pair[1], warning=warning, skip_reason=skip_reason
     )
 
 
@@ -236,7 +236,7 @@ def _estimate_review_effort(file: ComparedFile) -> tuple[bool, bool, float]:
         if detect_language(file.path) in _DATA_LANGUAGES
         else 1.0
     )
-    return bool(file.obeyed), not file.is_same, weight * (file.lines + 1)
+    return bool(file.warning), not file.is_same, weight * (file.lines + 1)
 
 
 # --- lines ---------------------------------------------------------------------------------------
@@ -251,15 +251,17 @@ def _attach_hunks(
     chars_max: int,
 ) -> list[ComparedFile]:
     """Return `files` with their rendered hunks, as far as the line limits allow."""
-    texts = _read_base_files(git_dir, [file for file in files if not file.opaque])
+    texts = _read_base_files(git_dir, [file for file in files if not file.skip_reason])
     rendered = []
     for file in files:
         blob = _get_base_blob(file)
-        if file.opaque or blob not in texts:
-            rendered.append(replace(file, opaque=file.opaque or "too large to show side by side"))
+        if file.skip_reason or blob not in texts:
+            rendered.append(
+                replace(file, skip_reason=file.skip_reason or "too large to show side by side")
+            )
             continue
         filled = _render_file(file, texts[blob], skip, min(file_lines_max, lines_left), chars_max)
-        lines_left -= file.lines - skip - filled.rest
+        lines_left -= file.lines - skip - filled.omitted
         rendered.append(filled)
     return rendered
 
@@ -309,7 +311,7 @@ def _render_file(
     return replace(
         file,
         hunks=[_highlight_rows(language_name, hunk, chars_max) for hunk in hunks],
-        rest=file.lines - seen,
+        omitted=file.lines - seen,
     )
 
 

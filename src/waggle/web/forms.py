@@ -50,15 +50,15 @@ class Action(Struct, kw_only=True):
 
     key: str
     name: str
-    began_ms: int
-    doing: str = ""
+    started_ms: int
+    progress: str = ""
     """The latest progress message."""
-    rows: tuple[str, ...] = ()
+    output: tuple[str, ...] = ()
     """The command's output, as the CLI prints it."""
     next_step: str = ""
     """The hint to show if it failed."""
-    status: str = "runs"
-    """One of `runs`, `done` and `failed`."""
+    status: str = "running"
+    """One of `running`, `done` and `failed`."""
     ended: threading.Event = msgspec.field(default_factory=threading.Event)
 
 
@@ -82,15 +82,15 @@ class ActionRunner:
     def running(self) -> list[Action]:
         """The actions that are still running."""
         with self._lock:
-            return [action for action in self._actions.values() if action.status == "runs"]
+            return [action for action in self._actions.values() if action.status == "running"]
 
     def list_visible(self, recent_key: str) -> list[Action]:
-        """Return the running actions and the action whose key is `recent_key`."""
+        """Return copies of the running actions and of the action whose key is `recent_key`."""
         with self._lock:
             return [
-                action
+                msgspec.structs.replace(action)
                 for key, action in self._actions.items()
-                if action.status == "runs" or key == recent_key
+                if action.status == "running" or key == recent_key
             ]
 
     def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> Action:
@@ -124,30 +124,27 @@ class ActionRunner:
         with self._lock:
             if key in self._actions:
                 return self._actions[key]
-            action = self._actions[key] = Action(key=key, name=name, began_ms=system.now_ms())
-            for expired in [action for action in self._actions.values() if action.status != "runs"][
-                :-HISTORY_MAX
-            ]:
+            action = self._actions[key] = Action(key=key, name=name, started_ms=system.now_ms())
+            finished = [other for other in self._actions.values() if other.status != "running"]
+            for expired in finished[:-HISTORY_MAX]:
                 del self._actions[expired.key]
 
         def record_progress(event: Event) -> None:
-            action.doing = " ".join(filter(None, (event.agent, event.message or event.event)))
+            action.progress = " ".join(filter(None, (event.agent, event.message or event.event)))
 
         def run_action(stopped: Future[None]) -> None:
             try:
-                with self._open_context(key if writes else None) as call:
-                    call.on_event = record_progress
-                    bind_stop_future(call, stopped)
-                    action.rows = tuple(work(call))
+                with self._open_context(key if writes else None) as context:
+                    context.on_event = record_progress
+                    bind_stop_future(context, stopped)
+                    action.output = tuple(work(context))
                 action.status = "done"
             except BaseException as error:  # noqa: BLE001 - show every error to the user
                 reported = (
                     error if isinstance(error, WaggleError) else wrap_unexpected_error(error, "")
                 )
-                action.rows, action.next_step = (
-                    (f"{reported.message}.{reported.doubt}",),
-                    reported.next_step,
-                )
+                action.output = (f"{reported.message}.{reported.doubt}",)
+                action.next_step = reported.next_step
                 action.status = "failed"
             finally:
                 action.ended.set()

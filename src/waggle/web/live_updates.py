@@ -25,14 +25,16 @@ POLL_INTERVAL_S = 1.0
 
 
 def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
-    with site.open_context() as call:
-        attention = site.get_attention_items(call)
+    with site.open_context() as context:
+        attention = site.get_attention_items(context)
         running = site.actions.running
         return {
-            **(race_page.collect_live_values(call, race_task) if race_task else {}),
-            "mark": count_accepted_entries(call.space.view.get_accepted_heads()),
+            **(race_page.collect_live_values(context, race_task) if race_task else {}),
+            "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.wrong) + len(attention.waits),
-            "acts": {action.key: (system.now_ms() - action.began_ms) // 1000 for action in running},
+            "actions": {
+                action.key: (system.now_ms() - action.started_ms) // 1000 for action in running
+            },
         }
 
 

@@ -13,14 +13,12 @@ from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.landing.land import next_
 from waggle.commands.landing.output import BranchShape, TaskStanding, list_unfinished_tasks
-from waggle.commands.log.log import format_entry_fields
-from waggle.commands.log.log import log as read_log
+from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.results.review_diff import read_review_diff
 from waggle.commands.status.attention import Needs
 from waggle.commands.tasks.listing import task_list
-from waggle.commands.worker.summary import DAY_MS, Morning
-from waggle.commands.worker.summary import build_queue_summary as look_at_work
+from waggle.commands.worker.summary import DAY_MS, Morning, build_queue_summary
 from waggle.log.entry import format_writer
 from waggle.ranking.track_records import JudgedCandidate, list_judged_candidates
 from waggle.state import runs
@@ -46,7 +44,7 @@ SIZED_MAX = 100
 
 def build_overview_page(context: Context, request: PageRequest) -> PageView:
     """Build the overview: problems, pending decisions, work in progress and finished tasks."""
-    summary = look_at_work(context)
+    summary = build_queue_summary(context)
     now_ms = context.runtime.now_ms()
     last_visit_ms = _record_visit(context, now_ms)
     ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
@@ -54,41 +52,39 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
         (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
     )
     recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
-    groups, recent_tasks = (
-        _group_tasks_by_state(context, request),
-        {item.task for item in recent_runs},
-    )
+    groups = _group_tasks_by_state(context, request)
+    recent_tasks = {item.task for item in recent_runs}
     in_review = summary.for_you if summary else []
     held = summary.held if summary and in_review else []
     listed = {task.task: task.title for task in (*in_review, *held)}
     return PageView(
-        template="morning.html",
-        title="Morning",
-        nav="morning",
+        template="overview.html",
+        title="Overview",
+        nav="overview",
         values={
             "headline": _format_headline(request.needs, summary),
             "needs": request.needs,
-            "waits": [
+            "pending": [
                 need
                 for need in request.needs.waits
                 if need.kind != "review" or need.task not in listed
             ],
-            "work": summary,
+            "summary": summary,
             "running": groups["running"],
             "diffs": {
                 task.result: read_review_diff(context, task.result, task.verdict)
                 for task in in_review[:DIFFS_MAX]
                 if task.result
             },
-            "held_behind": listed,
+            "titles": listed,
             "waiting": [task for task in groups["waiting"] if task.task not in listed],
             "ready": groups["ready"],
             "done": [item for item in groups["done"] if item.task in recent_tasks],
-            "shifts": summarize_activity(ended, begin_ms, now_ms),
+            "activities": summarize_activity(ended, begin_ms, now_ms),
             "begin": format_local_time(begin_ms),
             "end": format_local_time(now_ms),
-            "looked": format_local_time(last_visit_ms) if last_visit_ms else "",
-            "new": recent_runs,
+            "last_visit": format_local_time(last_visit_ms) if last_visit_ms else "",
+            "recent_runs": recent_runs,
         },
     )
 
@@ -182,7 +178,7 @@ def _iter_task_states(
         if row.id in questions:
             state, detail = "needs_input", questions[row.id]
         elif row.id in awaiting_decision:
-            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
+            state, detail = "review", format_count(row.candidates, "candidate")
         elif row.id in cached_tasks:
             state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
             detail = format_writer(detail, context.space.replica) if state == "running" else detail
@@ -191,7 +187,7 @@ def _iter_task_states(
         elif row.holder:
             state, detail = _describe_claimed_task(context, row.id, row.holder)
         elif row.candidates:
-            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
+            state, detail = "review", format_count(row.candidates, "candidate")
         else:
             state, detail = ("waiting" if row.blockers else "ready"), ""
         if state == "waiting" and not detail:
@@ -217,7 +213,7 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
         template="tasks.html",
         title="Tasks",
         nav="tasks",
-        values={"columns": columns, "most": CARDS_MAX, "find": request.get_query("find")},
+        values={"columns": columns, "cards_max": CARDS_MAX, "find": request.get_query("find")},
     )
 
 
@@ -229,16 +225,16 @@ class BranchNode(Struct, frozen=True, kw_only=True):
 
     entry: TaskStanding
     size: str
-    instead: str
+    replacement: str
     """The author of the candidate that would replace it."""
     dependents: Sequence[BranchNode]
-    count: int
+    dependent_count: int
     """The number of direct and indirect dependents."""
-    also: Sequence[str]
+    other_dependencies: Sequence[str]
     """The titles of its other dependencies."""
 
 
-def build_branch_page(context: Context, _request: PageRequest) -> PageView:
+def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page that shows what would land, its test status and its dependencies."""
     values: dict[str, object] = {"branch": None}
     if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
@@ -246,9 +242,11 @@ def build_branch_page(context: Context, _request: PageRequest) -> PageView:
         values = {
             "branch": integration_branch,
             "tree": _build_dependency_tree(context, integration_branch),
-            "others": list_unfinished_tasks(integration_branch),
+            "unmerged": list_unfinished_tasks(integration_branch),
         }
-    return PageView(template="next.html", title="Next", nav="next", values=values)
+    return PageView(
+        template="merge_queue.html", title="Merge queue", nav="merge_queue", values=values
+    )
 
 
 def _build_dependency_tree(
@@ -268,10 +266,10 @@ def _build_dependency_tree(
         return BranchNode(
             entry=entry,
             size=_format_change_size(context, entry) if is_sized else "",
-            instead=_find_runner_up(context, entry) if is_sized else "",
+            replacement=_find_runner_up(context, entry) if is_sized else "",
             dependents=dependents,
-            count=len(dependents) + sum(other.count for other in dependents),
-            also=[titles[other] for other in entry.stands_on[1:]],
+            dependent_count=len(dependents) + sum(other.dependent_count for other in dependents),
+            other_dependencies=[titles[other] for other in entry.stands_on[1:]],
         )
 
     return [build_node(entry) for entry in dependents_by_task.get("", ())]
@@ -305,10 +303,10 @@ class AgentRecord(Struct, frozen=True, kw_only=True):
 
     name: str
     judged: int
-    right: int
-    claimed: int | None
+    correct: int
+    confidence: int | None
     """Its average stated confidence in percent, or None if it never gave one."""
-    last: Sequence[bool]
+    recent: Sequence[bool]
     """Whether each of its latest candidates was correct, oldest first."""
 
 
@@ -325,7 +323,11 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
         template="agents.html",
         title="Agents",
         nav="agents",
-        values={"found": members(context), "tracks": records, "known_from": RELIABLE_SAMPLE_MIN},
+        values={
+            "membership": members(context),
+            "records": records,
+            "reliable_min": RELIABLE_SAMPLE_MIN,
+        },
     )
 
 
@@ -334,9 +336,9 @@ def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> Age
     return AgentRecord(
         name=name,
         judged=len(judged),
-        right=sum(candidate.right for candidate in judged),
-        claimed=round(sum(confidences) / len(confidences)) if confidences else None,
-        last=[candidate.right for candidate in judged[-60:]],
+        correct=sum(candidate.right for candidate in judged),
+        confidence=round(sum(confidences) / len(confidences)) if confidences else None,
+        recent=[candidate.right for candidate in judged[-60:]],
     )
 
 
@@ -359,7 +361,7 @@ def build_facts_page(context: Context, request: PageRequest) -> PageView:
 def build_log_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the newest log entries, filtered by the search text."""
     query = request.get_query("find").casefold()
-    entries = read_log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    entries = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
     shown = [
         entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
     ]

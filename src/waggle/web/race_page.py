@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from waggle.agents import race_status, timeline
+from waggle.agents import race_status
 from waggle.agents.event_log import read_events
-from waggle.agents.timeline import RaceTimeline
+from waggle.agents.timeline import RaceTimeline, build_timeline
 from waggle.commands.context import Context
 from waggle.commands.operation import NUMBER_MAX
 from waggle.commands.race.transcript import format_run_stats, transcript
@@ -47,20 +47,19 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
             and race_status.was_race_interrupted(context.space, task.id)
             and any(run.is_pending for run in local_runs),
             "stoppable": race_status.is_race_running(context.space, task.id),
-            "course": timeline,
-            "numbers": values,
-            "runs": {run.slot: run for run in local_runs},
-            "elsewhere": [
+            "timeline": timeline,
+            "live_values": values,
+            "remote_runs": [
                 run
                 for run in list_runs(context.space.refresh_view(), task.id)
                 if run.slot not in local_slots
             ],
-            "price": sum(run.cost_microusd or 0 for run in local_runs) or None,
-            "saved": _find_checkpointed_slots(context, task, local_runs),
+            "cost_microusd": sum(run.cost_microusd or 0 for run in local_runs) or None,
+            "checkpointed_slots": _find_checkpointed_slots(context, task, local_runs),
             "outcome": outcome,
             "legend": "" if timeline is None else timeline_chart.format_legend(timeline),
-            "frames": any(name.endswith("-later") and path for name, path in values.items()),
-            "parts": timeline_chart.TICK_COUNT,
+            "has_estimates": any(name.endswith("-later") and path for name, path in values.items()),
+            "tick_count": timeline_chart.TICK_COUNT,
         },
     )
 
@@ -75,7 +74,7 @@ def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str,
     labels = timeline_chart.build_lane_labels(timeline.lanes)
     state = "stopped" if "unfinished" in labels.values() else "finished"
     return {
-        "state": "runs" if running else state,
+        "state": "running" if running else state,
         **timeline_chart.build_chart_values(timeline, running=running),
         **labels,
     }
@@ -96,7 +95,7 @@ def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, b
         (tests - sum(item.fails for item in baseline_results), tests) if tests else None
     )
     events = read_events(context.space, task.id)
-    return timeline.build_timeline(events, now_ms if running else None, baseline_counts), running
+    return build_timeline(events, now_ms if running else None, baseline_counts), running
 
 
 def _is_claimed_by_local_worker(context: Context, task: Task, now_ms: int) -> bool:
@@ -133,10 +132,10 @@ def build_transcript_page(context: Context, request: PageRequest) -> PageView:
         nav="tasks",
         values={
             "task": task,
-            "found": excerpt,
-            "took": list(format_run_stats(excerpt))[1:],
+            "excerpt": excerpt,
+            "stats": list(format_run_stats(excerpt))[1:],
             "find": query,
-            "cut": partial(_split_at_matches, find=query),
+            "split_at_matches": partial(_split_at_matches, find=query),
             "before": local_runs[position - 1] if position else None,
             "after": local_runs[position + 1] if position + 1 < len(local_runs) else None,
             # Assume that the previous page has as many passages as this one.
@@ -170,35 +169,32 @@ def build_changes_page(context: Context, request: PageRequest) -> PageView:
     checkpoint = next(
         (item for item in list_latest_checkpoints(db, task.id) if item.writer == writer), None
     )
+    commit, caption, diff = "", "", None
+    if checkpoint:
+        commit = checkpoint.commit
+        saved_at = format_local_time(timestamp_to_millis(checkpoint.at))
+        caption = f"as of {saved_at}, checkpoint {checkpoint.n}"
+        file = request.get_query_int("file", 0, NUMBER_MAX) if request.get_query("file") else None
+        diff = diff_view.build_side_by_side(
+            context.repository.common_dir,
+            run.base or task.body.base,
+            (commit, None),
+            file=file,
+            part=request.get_query_int("part", 0, NUMBER_MAX),
+        )
     return PageView(
-        template="progress.html",
+        template="checkpoint.html",
         title=f"{run.name}: {task.body.title}",
         nav="tasks",
         values={
             "task": task,
             "run": run,
-            "said": (
-                f"as of {format_local_time(timestamp_to_millis(checkpoint.at))}, checkpoint "
-                f"{checkpoint.n}"
-            )
-            if checkpoint
-            else "",
+            "caption": caption,
             "here": f"/changes/{task.id}/{run.slot}",
-            "hidden": False,
-            "names": "",
-            "rows": [
-                {"id": checkpoint.commit if checkpoint else "", "name": run.name, "text": None}
-            ],
+            "names_hidden": False,
+            "names_query": "",
+            "rows": [{"id": commit, "name": run.name, "text": None}],
             "chosen": [0],
-            "compared": checkpoint
-            and diff_view.build_side_by_side(
-                context.repository.common_dir,
-                run.base or task.body.base,
-                (checkpoint.commit, None),
-                file=request.get_query_int("file", 0, NUMBER_MAX)
-                if request.get_query("file")
-                else None,
-                part=request.get_query_int("part", 0, NUMBER_MAX),
-            ),
+            "compared": diff,
         },
     )

@@ -80,7 +80,7 @@ class Matrix(Struct, frozen=True, kw_only=True):
     """The section labels for visible and hidden tests."""
     step: int
     width: int
-    left_out: int
+    omitted: int
     """The number of tests omitted because they do not distinguish candidates."""
 
 
@@ -189,7 +189,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
         parts=parts,
         step=step,
         width=x,
-        left_out=len(all_columns) - len(shown),
+        omitted=len(all_columns) - len(shown),
     )
 
 

@@ -56,9 +56,9 @@ def web(
     """
     on_start: Callable[[Site], None] | None = None
     if demo:
-        from waggle.web.demo import prepare_demo
+        from waggle.web.demo import prepare_web_demo
 
-        context, on_start = prepare_demo(context)
+        context, on_start = prepare_web_demo(context)
     ensure_store(context)
     if not demo:
         _offer_key_passphrase(context)

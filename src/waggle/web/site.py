@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any
@@ -24,8 +24,8 @@ from waggle.commands.status.attention import (
     list_effects_in_doubt,
 )
 from waggle.log.entry import format_writer
-from waggle.utils.text import escape_invisible, format_size, shorten_id
-from waggle.web.forms import ActionRunner
+from waggle.utils.text import escape_invisible, shorten_id
+from waggle.web.forms import Action, ActionRunner
 from waggle.workqueue import status_cache
 
 if TYPE_CHECKING:
@@ -88,9 +88,7 @@ class Site:
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.filters.update(
-            short=shorten_id, called=self._format_writer_name, amount=format_size
-        )
+        self._templates.filters.update(short=shorten_id, writer_name=self._format_writer_name)
         self._templates.globals.update(
             root=self.root, project=self.name, fresh_key=self._generate_form_key
         )
@@ -139,12 +137,6 @@ class Site:
             context.borrow_space(local_space)
             yield context
 
-    def read_log_heads(self) -> Mapping[str, Head]:
-        """Return the accepted head of each log, which changes with every write or sync."""
-        with self.space.stored() as local_space:
-            local_space.refresh_view()
-            return dict(local_space.view.get_accepted_heads())
-
     def get_attention_items(self, context: Context) -> Needs:
         """Return what needs the operator's attention, cached until a change or for 5 seconds."""
         context.space.refresh_view()
@@ -170,24 +162,24 @@ class Site:
         with self.open_context() as context:
             self._in_doubt_effects = list_effects_in_doubt(context)
 
-    def render_page(self, context: Context, view: PageView, action_key: str = "") -> str:
-        """Render `view` as HTML."""
+    def render_page(self, context: Context, view: PageView, actions: Sequence[Action] = ()) -> str:
+        """Render `view` as HTML, with the status of `actions` above it."""
         attention = self.get_attention_items(context)
         values = {
             "title": view.title,
             "nav": view.nav,
             "needed": len(attention.wrong) + len(attention.waits),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
-            "acts": self.actions.list_visible(action_key),
+            "actions": actions,
             "live": view.live,
             **view.values,
         }
         return self._templates.get_template(view.template).render(values)
 
 
-def count_accepted_entries(admitted: Mapping[str, Head]) -> int:
+def count_accepted_entries(heads: Mapping[str, Head]) -> int:
     """Return the number of accepted entries. A page rendered at a lower count is stale."""
-    return sum(head.seq for head in admitted.values())
+    return sum(head.seq for head in heads.values())
 
 
 def _finalize_template_value(value: object) -> object:

@@ -14,65 +14,48 @@ WIDTH, HEIGHT = 1000, 100
 TICK_COUNT = 6
 """The number of labeled intervals on the time axis."""
 _TICK_INTERVALS_S = (
-    1,
-    2,
-    5,
-    10,
-    15,
-    20,
-    30,
-    45,
-    60,
-    90,
-    120,
-    180,
-    300,
-    600,
-    900,
-    1200,
-    1800,
-    2700,
-    3600,
-)
+    1, 2, 5, 10, 15, 20, 30, 45, 60, 90, 120, 180, 300, 600, 900, 1200, 1800, 2700, 3600,
+)  # fmt: skip
 """The allowed tick intervals. Longer intervals are whole hours."""
+_PHASE_LABELS = {"waits": "waiting", "set-up": "setup", "works": "working", "tested": "testing"}
 
 
-def build_chart_values(course: RaceTimeline, *, running: bool) -> dict[str, str]:
+def build_chart_values(timeline: RaceTimeline, *, running: bool) -> dict[str, str]:
     """Return the chart's values by name. For example, `1-works` is run 1's working period."""
-    concurrency = max(1, sum(lane.phase == "works" for lane in course.lanes))
+    concurrency = max(1, sum(lane.phase == "works" for lane in timeline.lanes))
     estimates = (
-        estimate_schedule(course.lanes, course.begin_ms, course.end_ms, concurrency)
+        estimate_schedule(timeline.lanes, timeline.begin_ms, timeline.end_ms, concurrency)
         if running
         else {}
     )
-    elapsed_ms = course.end_ms - course.begin_ms
+    elapsed_ms = timeline.end_ms - timeline.begin_ms
     last_ms = max([elapsed_ms, *(end for _, end in estimates.values())])
     tick_s = _choose_tick_interval(last_ms / 1000)
-    chart = _Chart(course, tick_s * TICK_COUNT * 1000)
+    chart = _Chart(timeline, tick_s * TICK_COUNT * 1000)
     values = {f"tick-{n}": format_duration(n * tick_s) for n in range(TICK_COUNT)}
-    values["took"] = format_duration(elapsed_ms / 1000)
-    values["now"] = chart.draw_vertical_line(course.end_ms) if running else ""
-    for lane in course.lanes:
+    values["elapsed"] = format_duration(elapsed_ms / 1000)
+    values["now"] = chart.draw_vertical_line(timeline.end_ms) if running else ""
+    for lane in timeline.lanes:
         paths = chart.draw_lane(lane)
         if lane.slot in estimates:
             begin, end = estimates[lane.slot]
             paths["later"] = chart.draw_rectangle(
-                course.begin_ms + begin, course.begin_ms + end, 40, 60
+                timeline.begin_ms + begin, timeline.begin_ms + end, 40, 60
             )
         values |= {f"{lane.slot}-{name}": path for name, path in paths.items()}
     return values
 
 
-def format_legend(course: RaceTimeline) -> str:
+def format_legend(timeline: RaceTimeline) -> str:
     """Return a sentence that explains the height of a lane."""
-    if course.tests is not None:
-        baseline_note = f", and empty at the baseline of {course.base}" if course.base else ""
+    if timeline.tests is not None:
+        baseline_note = f", and empty at the baseline of {timeline.base}" if timeline.base else ""
         return (
-            f"A lane is full when its agent reports that all {course.tests} tests "
+            f"A lane is full when its agent reports that all {timeline.tests} tests "
             f"pass{baseline_note}."
         )
     max_size = max(
-        (checkpoint.size for lane in course.lanes for checkpoint in lane.saved), default=0
+        (checkpoint.size for lane in timeline.lanes for checkpoint in lane.saved), default=0
     )
     return (
         f"A lane's height is the size of its agent's change, up to {format_size(max_size)}."
@@ -92,17 +75,19 @@ def _choose_tick_interval(last_s: float) -> int:
 class _Chart:
     """Scales a race's times and progress to chart coordinates."""
 
-    def __init__(self, course: RaceTimeline, span_ms: int) -> None:
-        self.course = course
+    def __init__(self, timeline: RaceTimeline, span_ms: int) -> None:
+        self.timeline = timeline
         self.span_ms = span_ms
         self.max_size = (
-            max((checkpoint.size for lane in course.lanes for checkpoint in lane.saved), default=0)
+            max(
+                (checkpoint.size for lane in timeline.lanes for checkpoint in lane.saved), default=0
+            )
             or 1
         )
 
     def format_x(self, at_ms: int) -> str:
         """Return the x coordinate of a timestamp."""
-        return f"{(at_ms - self.course.begin_ms) * WIDTH / self.span_ms:.1f}".removesuffix(".0")
+        return f"{(at_ms - self.timeline.begin_ms) * WIDTH / self.span_ms:.1f}".removesuffix(".0")
 
     def draw_vertical_line(self, at_ms: int) -> str:
         return f"M{self.format_x(at_ms)} 0V{HEIGHT}"
@@ -133,13 +118,13 @@ class _Chart:
                 self._draw_progress_steps(lane, lane_phase) for lane_phase in lane.work_phases
             ),
             "saved": "".join(
-                f"M{self.format_x(lane_phase.at_ms)} {HEIGHT}v-12" for lane_phase in lane.saved
+                f"M{self.format_x(checkpoint.at_ms)} {HEIGHT}v-12" for checkpoint in lane.saved
             ),
             "later": "",
         }
 
     def _get_phase_end(self, phase: LanePhase) -> int:
-        return self.course.end_ms if phase.end_ms is None else phase.end_ms
+        return self.timeline.end_ms if phase.end_ms is None else phase.end_ms
 
     def _draw_progress_steps(self, lane: Lane, phase: LanePhase) -> str:
         """Return a step path of the agent's progress during one working phase."""
@@ -151,7 +136,7 @@ class _Chart:
         return f"{path}H{self.format_x(end_ms)}V{HEIGHT}Z" if path else ""
 
     def _iter_progress_levels(self, lane: Lane) -> Iterator[tuple[int, int]]:
-        tests, base = self.course.tests, self.course.base or 0
+        tests, base = self.timeline.tests, self.timeline.base or 0
         if tests is None:
             for checkpoint in lane.saved:
                 yield checkpoint.at_ms, round(checkpoint.size * HEIGHT / self.max_size)
@@ -171,7 +156,7 @@ def build_lane_labels(lanes: Sequence[Lane]) -> dict[str, str]:
     for lane in lanes:
         last = lane.claims[-1] if lane.claims else None
         labels[f"{lane.slot}-state"] = describe_lane_state(lane)
-        labels[f"{lane.slot}-says"] = str(last.passing) if last else ""
+        labels[f"{lane.slot}-reported"] = str(last.passing) if last else ""
         labels[f"{lane.slot}-tests"] = _format_test_result(lane)
     return labels
 
@@ -182,7 +167,7 @@ def describe_lane_state(lane: Lane) -> str:
         return str(lane.status)
     if lane.phase != "done" and lane.phases and lane.phases[-1].end_ms is not None:
         return "unfinished"  # its race was stopped or killed
-    return "testing" if lane.phase == "tested" else lane.phase
+    return _PHASE_LABELS.get(lane.phase, lane.phase)
 
 
 def _format_test_result(lane: Lane) -> str:

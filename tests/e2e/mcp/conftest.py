@@ -1,5 +1,5 @@
 """Shared fixtures that the tests in this directory use."""
 
-from tests.support.mcp.fixtures import bare, field
+from tests.support.mcp.fixtures import project, uninitialized_project
 
-__all__ = ["bare", "field"]
+__all__ = ["project", "uninitialized_project"]

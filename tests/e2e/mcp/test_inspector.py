@@ -26,13 +26,13 @@ Inspect = Callable[..., dict[str, Any]]
 
 
 @pytest.fixture
-def inspect(field: Workspace) -> Inspect:
+def inspect(project: Workspace) -> Inspect:
     """Return a function that runs the Inspector on a new server. Skip if it is unavailable."""
     npx = shutil.which("npx")
     if npx is None:
-        pytest.skip("the MCP Inspector was not tried: there is no npx")
+        pytest.skip("the MCP Inspector needs npx, which is not installed")
     env = {
-        **field.env,
+        **project.env,
         "npm_config_cache": CACHE,
         "npm_config_update_notifier": "false",
         "npm_config_prefer_offline": "true",
@@ -41,7 +41,7 @@ def inspect(field: Workspace) -> Inspect:
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             arguments,
-            cwd=field.repo_root,
+            cwd=project.repo_root,
             env=env,
             capture_output=True,
             text=True,

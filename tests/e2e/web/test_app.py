@@ -7,16 +7,16 @@ from urllib.parse import urlsplit
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
-from tests.support.web.fixtures import PASSPHRASE, WebProject
+from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
 from waggle.store import web_url
 
 PAGES = ("", "next", "tasks", "agents", "facts", "log")
 
 
-def run_fixing_race(desk: WebProject) -> str:
+def run_fixing_race(project: WebProject) -> str:
     """Race an agent that fixes the bug, and return the task's id."""
-    ran = desk.race("--agent", f"ant={desk.write_fixer('ant')}", "--test", TEST)
+    ran = project.race("--agent", f"ant={project.write_fixer('ant')}", "--test", TEST)
     task: str = ran.result["task"]
     return task
 
@@ -53,6 +53,7 @@ def test_cross_origin_forms_are_rejected(web_project: WebProject) -> None:
         assert web_project.post("task add", fields, **headers).status == 403
     assert web_project.json("task", "list")["tasks"] == []
     assert web_project.post("task add", fields).status == 303
+    web_project.wait_for_action(fields["key"])
     assert [item["title"] for item in web_project.json("task", "list")["tasks"]] == [
         "from elsewhere"
     ]
@@ -94,8 +95,8 @@ def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) ->
     run_fixing_race(web_project)
     before = {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")}
     page.goto(web_project.start_web_ui())
-    page.get_by_role("button", name="Put it into my files").click()
-    expect(page.locator(".told")).to_contain_text("calc.py")
+    page.get_by_role("button", name="Apply").click()
+    expect_action_result(page, "calc.py")
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} != before
     web_project.json("apply", "--undo")
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} == before
@@ -111,34 +112,33 @@ def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -
     assert web_project.waggle("work", "--agent", writer, "--test", "true").status == 0
     page.goto(web_project.start_web_ui())
     expect(page.get_by_role("heading", level=1)).to_have_text("3 commits are ready to land.")
-    page.get_by_role("link", name="Look through them").click()
+    page.get_by_role("link", name="View merge queue").click()
     row = page.locator(".row", has_text="bee.txt")
     row.hover()
-    row.get_by_text("Take back …").click()
-    row.get_by_label("Why").fill("no bees, please")
+    row.get_by_text("Reject …").click()
+    row.get_by_label("Reason").fill("no bees, please")
     row.get_by_label("Your passphrase").fill(PASSPHRASE)
-    row.get_by_role("button", name="Take back").click()
-    expect(page.get_by_role("heading", level=1)).to_have_text(
-        "2 results would land on main", timeout=60_000
-    )
-    page.get_by_role("button", name="Land on main").click()
+    row.get_by_role("button", name="Reject").click()
+    expect_action_result(page, "rejected")
     heading = page.get_by_role("heading", level=1)
-    expect(heading).to_have_text(
-        "main has all that counts", timeout=60_000
-    )  # landing runs the tests first
+    expect(heading).to_have_text("2 candidates would land on main")
+    page.get_by_role("button", name="Land on main").click()
+    expect_action_result(page, "main moved")
+    expect(heading).to_have_text("Nothing to land: main is up to date")
     assert web_project.git("diff", "--name-only", before, "main").split() == ["ant.txt", "cat.txt"]
-    page.get_by_role("link", name="Morning").click()
-    expect(page.get_by_role("heading", name="Is done")).to_be_visible()
+    page.get_by_role("link", name="Overview").click()
+    expect(page.get_by_role("heading", name="Done")).to_be_visible()
 
 
 def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Page) -> None:
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
     page.goto(web_project.start_web_ui())
-    expect(page.get_by_role("heading", level=1)).to_have_text("1 thing waits for you.")
+    expect(page.get_by_role("heading", level=1)).to_have_text("1 item needs your attention.")
     page.keyboard.press("1")  # nothing is selected yet, so a stray key does nothing
     page.keyboard.press("j")
     page.get_by_role("button", name="12").click()
-    expect(page.get_by_role("heading", level=1)).to_have_text("Nothing waits for you.")
+    expect_action_result(page, "12")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Nothing needs your attention.")
     register = web_project.json("fact", "get", "ferry", "cars")["registers"][0]
     assert (register["value"], register["conflict"]) == ("12", False)
 
@@ -147,6 +147,7 @@ def test_resubmitted_form_runs_once(web_project: WebProject) -> None:
     web_project.start_web_ui()
     fields = {"title": "once", "key": web_project.find_form_key("tasks")}
     assert {web_project.post("task add", fields).status for _ in range(3)} == {303}
+    web_project.wait_for_action(fields["key"])
     assert len(web_project.json("task", "list")["tasks"]) == 1
 
 
@@ -154,9 +155,9 @@ def test_unseen_value_stays_in_conflict(web_project: WebProject, page: Page) -> 
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
     page.goto(web_project.start_web_ui())
     web_project.add_conflicting_facts("ferry", "cars", cat="16")
-    expect(page.get_by_text("Something new")).to_be_visible()
+    expect(page.get_by_text("New activity")).to_be_visible()
     page.get_by_role("button", name="12").click()
-    expect(page.locator(".told")).to_be_visible()
+    expect_action_result(page, "12")
     assert web_project.json("fact", "get", "ferry", "cars")["registers"][0]["conflict"] is True
 
 
@@ -206,8 +207,8 @@ def test_forms_are_disabled_after_server_stops(web_project: WebProject, page: Pa
     page.goto(web_project.start_web_ui())
     expect(page.locator("#live")).to_have_text("live")
     assert web_project.stop_web_ui() == 0
-    expect(page.locator("#live")).to_contain_text("ended", timeout=60_000)
-    expect(page.get_by_role("button", name="Put it into my files")).to_be_disabled()
+    expect(page.locator("#live")).to_contain_text("server stopped")
+    expect(page.get_by_role("button", name="Apply")).to_be_disabled()
 
 
 def test_race_prints_link_to_running_web_ui(web_project: WebProject) -> None:

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 import pytest
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import BUG, FIX
-from tests.support.web.fixtures import PASSPHRASE, WebProject
+from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
 TESTS = """
 import unittest
@@ -59,11 +59,11 @@ def task(web_project: WebProject) -> str:
     return task_id
 
 
-def get_candidate_ids(desk: WebProject, task: str) -> dict[str, str]:
+def get_candidate_ids(project: WebProject, task: str) -> dict[str, str]:
     """Return the task's candidate ids by author."""
     return {
         item["candidate"]["author"]: item["candidate"]["id"]
-        for item in desk.json("choose", task)["places"]
+        for item in project.json("choose", task)["places"]
     }
 
 
@@ -73,7 +73,7 @@ def test_candidates_are_compared(web_project: WebProject, task: str) -> None:
     assert [item for item in SHOWN if item not in html] == []
     assert html.index("zebulon") < html.index("quentin"), "the right one leads"
     tooltips = [unescape(item) for item in re.findall(r"<title>(Sums[^<]+)</title>", html)]
-    assert "Sums: small passes now" in tooltips
+    assert "Sums: small fixed" in tooltips
     assert "Sums: halves still fails. 0.5 != 1.5" in tooltips
     # Both changes appear at the base line that they belong to.
     rows = re.findall(r"<tr><td class=\"n\">(\d*)</td>(.*?)</tr>", html, re.DOTALL)
@@ -102,7 +102,7 @@ def test_blind_mode_hides_names_until_the_decision(web_project: WebProject, task
     assert [item for item in HIDDEN if item in other] == []
     back = re.search(r'name="back" value="([^"]+)"', html)
     assert back is not None
-    assert "names" not in back[1], "the ruling shows them again"
+    assert "names" not in back[1], "the decision shows them again"
 
 
 def test_operator_approves_the_selected_candidate(
@@ -110,13 +110,14 @@ def test_operator_approves_the_selected_candidate(
 ) -> None:
     wrong = get_candidate_ids(web_project, task)["quentin"]
     page.goto(f"{web_project.start_web_ui()}task/{task}")
-    bar = page.locator(".ruling")
-    expect(bar.get_by_label("Which result")).to_have_value("")
+    bar = page.locator(".decision")
+    expect(bar.locator("select[name=of]")).to_have_value("")
     assert "no candidate is selected" in web_project.post("apply", {"key": "k1", "of": ""}).text
-    bar.get_by_label("Which result").select_option(label="quentin")
-    bar.get_by_label("Why").fill("I like it")
+    bar.locator("select[name=of]").select_option(label="quentin")
+    bar.get_by_label("Reason").fill("I like it")
     bar.get_by_label("Your passphrase").fill(PASSPHRASE)
     bar.get_by_role("button", name="Approve").click()
+    expect_action_result(page, "quentin")
     expect(page.locator(".verdict")).to_contain_text("I like it")
     chosen = web_project.json("choose", task)
     assert (chosen["status"], chosen["winner"]["id"]) == ("decided", wrong)
@@ -187,11 +188,14 @@ def test_selected_candidate_is_applied_and_undone(
     web_project: WebProject, task: str, page: Page
 ) -> None:
     page.goto(f"{web_project.start_web_ui()}task/{task}")
-    page.get_by_label("Which result").select_option(label="zebulon")
-    page.get_by_role("button", name="Put into my files").click()
-    expect(page.locator(".applied")).to_contain_text("zebulon's change is in your files")
+    page.locator("select[name=of]").select_option(label="zebulon")
+    page.get_by_role("button", name="Apply").click()
+    expect_action_result(page, "calc.py")
+    expect(page.locator(".applied")).to_contain_text("zebulon's change is applied")
     assert (web_project.repo_root / "calc.py").read_text() == FIX
-    page.get_by_role("button", name="Take it back").click()
-    expect(page.locator(".told")).to_contain_text("took zebulon's work back")
+    page.get_by_role("button", name="Undo").click()
+    expect_action_result(page, "reverted zebulon's changes")
     assert (web_project.repo_root / "calc.py").read_text() == BUG
-    assert "reason: it is needed" in web_project.post("reject", {"key": "k2", "of": task}).text
+    assert (
+        "reason: a value is required" in web_project.post("reject", {"key": "k2", "of": task}).text
+    )

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 import pytest
 from playwright.sync_api import Browser, expect
 from tests.e2e.web.test_app import run_fixing_race
-from tests.support.race.workspace import TEST
-from tests.support.web.fixtures import PASSPHRASE, WebProject
+from tests.support.race.workspace import TEST, WAIT_TIMEOUT_S
+from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject
 
 from waggle import system
 from waggle.commands.context import Context
@@ -55,6 +55,7 @@ def test_only_visible_tab_keeps_a_live_connection(
     """A browser allows six connections for each host, so a seventh page would never load."""
     web_project.start_web_ui()
     context = chromium.new_context()
+    context.set_default_timeout(WAIT_TIMEOUT_MS)
     for _ in range(8):
         page = context.new_page()
         page.goto(web_project.url)
@@ -75,16 +76,16 @@ def test_wrong_passphrases_increase_the_delay(
     @contextmanager
     def open_context(key: str | None) -> Iterator[Context]:
         env = {**os.environ, **web_project.env}
-        call = Context(
+        context = Context(
             cwd=str(web_project.repo_root), environ=env, runtime=system.create_runtime(), key=key
         )
-        yield call
-        call.close()
+        yield context
+        context.close()
 
     runner = ActionRunner(open_context)
     for n in range(5):
         action = runner.submit_form("pause", {"key": [f"key{n}"], "passphrase": ["wrong"]})
-        assert action.ended.wait(60)
-        assert "not the passphrase" in action.rows[0]
+        assert action.ended.wait(WAIT_TIMEOUT_S)
+        assert "wrong passphrase" in action.output[0]
     runner.close()
     assert waited == [2.0, 4.0]

@@ -5,19 +5,11 @@ from __future__ import annotations
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.queue.queue_scenario import run_queue
-from tests.support.web.fixtures import PASSPHRASE, WebProject
-
-PATIENCE_MS = 120_000
-
-
-def expect_action_result(page: Page, text: str) -> None:
-    """Wait for the result of a form, however long the machine takes."""
-    expect(page.locator(".told:not(.runs)")).to_contain_text(text, timeout=PATIENCE_MS)
+from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
 
 def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page: Page) -> None:
     tasks = run_queue(web_project)
-    page.set_default_timeout(PATIENCE_MS)
     link = web_project.start_web_ui()
     page.goto(f"{link}next")
     expect(page.locator(".land")).to_contain_text("test_old_bug")
@@ -29,8 +21,10 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     greeting = page.locator("#review .candidate", has_text="greet with hi")
     expect(greeting).to_contain_text("needs review")
     expect(greeting.locator(".diff .new").last).to_contain_text("<i>hi</i>")
-    expect(page.locator("#review .held")).to_contain_text("behind greet with hi")
-    expect(page.locator(".way li li", has_text="export as CSV")).to_contain_text("no code change")
+    expect(page.locator("#review .held")).to_contain_text("waiting for greet with hi")
+    expect(page.locator(".progress li li", has_text="export as CSV")).to_contain_text(
+        "no code change"
+    )
     expect(page.locator(".question")).to_contain_text("<b>EUR</b> or")
     assert Axe().run(page).violations_count == 0
 
@@ -42,7 +36,7 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     form = page.locator("#approve")
     form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
-    expect(page.locator("main")).to_contain_text("no candidate is selected", timeout=PATIENCE_MS)
+    expect(page.locator("main")).to_contain_text("no candidate is selected")
     page.goto(link)
     form.get_by_label("Select all").check()
     form.get_by_label("Your passphrase").fill(PASSPHRASE)

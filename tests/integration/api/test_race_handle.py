@@ -30,7 +30,7 @@ def lazy(prompt):
 REPAIRS = f"""
 def write():
     open("calc.py", "w").write({FIX!r})
-    return "mended"
+    return "fixed"
 """
 
 
@@ -86,7 +86,7 @@ def test_an_error_ends_the_events(program: Workspace) -> None:
         async for _ in waggle.start_race("go", agents="there-is-none", path=program.repo_root):
             pass
 
-    with pytest.raises(waggle.EnvironmentError, match="no program there-is-none"):
+    with pytest.raises(waggle.EnvironmentError, match="there-is-none not found"):
         asyncio.run(platform())
 
 
@@ -99,13 +99,13 @@ def test_functions_are_agents(program: Workspace, monkeypatch: pytest.MonkeyPatc
     from hive.agents import Team, lazy  # type: ignore[import-not-found]
 
     result = asyncio.run(
-        waggle.race("mend it", agents=[Team.careful, lazy], test=TEST, path=program.repo_root)
+        waggle.race("fix it", agents=[Team.careful, lazy], test=TEST, path=program.repo_root)
     )
     assert [(run.agent, run.status) for run in result.runs] == [
         ("careful", "done"), ("lazy", "empty"),
     ]  # fmt: skip
     assert result.winner is not None
-    assert result.winner.summary == "mended for 'mend it'"
+    assert result.winner.summary == "fixed for 'fix it'"
 
 
 class Bot:
@@ -122,7 +122,7 @@ def wrapping(_prompt: str) -> None:
 def test_unimportable_function_is_rejected_as_agent(
     program: Workspace, agent: Callable[[str], None]
 ) -> None:
-    with pytest.raises(waggle.InvalidError, match="another process cannot find"):
+    with pytest.raises(waggle.InvalidError, match="cannot be imported by another process"):
         asyncio.run(waggle.race("go", agents=agent, path=program.repo_root))
 
 
@@ -130,9 +130,9 @@ def test_a_script_races_its_own_functions(program: Workspace) -> None:
     script = program.directory / "own.py"
     script.write_text(
         "import asyncio, waggle\n\n"
-        f"def mend(prompt):\n    open('calc.py', 'w').write({FIX!r})\n\n"
+        f"def fix(prompt):\n    open('calc.py', 'w').write({FIX!r})\n\n"
         "if __name__ == '__main__':\n"
-        f"    result = asyncio.run(waggle.race('go', agents=mend, test={TEST!r}))\n"
+        f"    result = asyncio.run(waggle.race('go', agents=fix, test={TEST!r}))\n"
         "    print(result.winner.author)\n"
     )
     process = subprocess.run(
@@ -142,4 +142,4 @@ def test_a_script_races_its_own_functions(program: Workspace) -> None:
         text=True,
         check=False,
     )
-    assert process.stdout == "mend\n", process.stderr
+    assert process.stdout == "fix\n", process.stderr

@@ -147,7 +147,7 @@ def test_fork_is_safe_while_threads_use_spaces(
 
 def test_fork_during_a_call_raises_in_the_child(space: waggle.Space) -> None:
     def work() -> None:
-        with pytest.raises(waggle.EnvironmentError, match="forked while a space was in use"):
+        with pytest.raises(waggle.EnvironmentError, match="forked while a space was open"):
             space.task.add("x")
 
     with space.lock("one"):
@@ -160,7 +160,7 @@ def test_recreated_repository_is_reopened(top: Path, space: waggle.Space) -> Non
     space.task.add("gone")
     shutil.rmtree(top / ".git")
     subprocess.run(["git", "init", "-q", str(top)], check=True)
-    with pytest.raises(waggle.WaggleError, match="no waggle store yet"):
+    with pytest.raises(waggle.WaggleError, match="waggle is not set up"):
         space.task.add("name the bees")
     with waggle.open(top, init=True) as other:
         space.task.add("name the bees")
@@ -188,7 +188,7 @@ def test_explicit_path_overrides_git_dir_and_later_chdir(
         named.task.add("name the bees")
         assert (len(named.tasks().tasks), len(space.tasks().tasks)) == (1, 0)
     shutil.rmtree(other)
-    with pytest.raises(waggle.WaggleError, match="was removed"):
+    with pytest.raises(waggle.WaggleError, match="has been deleted"):
         waggle.open()
 
 
@@ -255,7 +255,7 @@ def test_result_objects_are_unambiguous_arguments(space: waggle.Space) -> None:
     second_result = space.publish(second.task, text="Vic", by="ann")
     assert second.task.id != first.task.id
     assert space.vote("ann", up=True, by="bob").candidate == second_result.candidate.id, (
-        "the newest one's"
+        "a name refers to the newest task"
     )
     choice = space.choose(first)
     for named in (first_result, first_result.candidate, choice, choice.winner):
@@ -356,7 +356,9 @@ def test_closing_space_stops_running_check(
         checking = other.submit(space.check, candidate, test=test)
         wait_until(lambda: workspace.is_agent_running("slow"), "the test runs")
         space.close()
-        with pytest.raises(waggle.WaggleError, match="closed before") as caught:
+        with pytest.raises(
+            waggle.WaggleError, match="closed while this call was running"
+        ) as caught:
             checking.result(WAIT_TIMEOUT_S)
     assert caught.value.code == "interrupted"
     assert not workspace.is_agent_running("slow")

@@ -31,10 +31,12 @@ WRITES: dict[str, dict[str, object]] = {
 """The tools that append an entry, with their arguments except the task or candidate."""
 
 
-def create_task_with_candidate(near: LocalServer) -> dict[str, str]:
+def create_task_with_candidate(local_server: LocalServer) -> dict[str, str]:
     """Create a task with a candidate, and return their ids."""
-    task = near.call("task_add", title="x")["task"]["id"]
-    published = near.call("publish", task=task, text="a text", as_="zacharias", confidence=90)
+    task = local_server.call("task_add", title="x")["task"]["id"]
+    published = local_server.call(
+        "publish", task=task, text="a text", as_="zacharias", confidence=90
+    )
     return {"task": task, "candidate": published["candidate"]["id"]}
 
 
@@ -51,25 +53,25 @@ def create_task_with_candidate(near: LocalServer) -> dict[str, str]:
     ],
 )
 def test_identity_precedence(
-    field: Workspace, acting: str | None, server: str | None, environment: str | None, name: str
+    project: Workspace, acting: str | None, server: str | None, environment: str | None, name: str
 ) -> None:
-    field.env |= {"WAGGLE_AGENT": environment} if environment else {}
-    field.env["WAGGLE_SESSION"] = "s1"
-    near = LocalServer(field, Caller(name=server, model="m1", vendor="v1"))
-    near.call("task_add", title="x", as_=acting)
-    near.close()
-    (entry,) = field.entries("task.add")
+    project.env |= {"WAGGLE_AGENT": environment} if environment else {}
+    project.env["WAGGLE_SESSION"] = "s1"
+    local_server = LocalServer(project, Caller(name=server, model="m1", vendor="v1"))
+    local_server.call("task_add", title="x", as_=acting)
+    local_server.close()
+    (entry,) = project.entries("task.add")
     assert entry["by"] == {"name": name, "session": "s1", "model": "m1", "vendor": "v1"}
 
 
-def test_server_started_for_one_agent_refuses_others(field: Workspace) -> None:
-    near = LocalServer(field, Caller(name="ann"))
-    refused = near.dispatcher.call_tool("task_add", {"title": "x", "as": "bob"}, None)
+def test_server_started_for_one_agent_refuses_others(project: Workspace) -> None:
+    local_server = LocalServer(project, Caller(name="ann"))
+    refused = local_server.dispatcher.call_tool("task_add", {"title": "x", "as": "bob"}, None)
     assert refused.error is not None
     assert refused.error.code == "not_allowed"
-    near.call("task_add", title="x", as_="ann")
-    near.close()
-    assert [entry["by"]["name"] for entry in field.entries("task.add")] == ["ann"]
+    local_server.call("task_add", title="x", as_="ann")
+    local_server.close()
+    assert [entry["by"]["name"] for entry in project.entries("task.add")] == ["ann"]
 
 
 @pytest.mark.parametrize("tool", load_all_tools(), ids=lambda tool: tool.name)
@@ -120,8 +122,8 @@ def test_hints_name_tools_instead_of_commands(local_server: LocalServer) -> None
 
 
 def test_effect_request_is_listed_without_a_ledger(local_server: LocalServer) -> None:
-    local_server.field.git("clone", "-q", "--bare", ".", "../hub")
-    local_server.field.git("remote", "add", "origin", "../hub")
+    local_server.project.git("clone", "-q", "--bare", ".", "../hub")
+    local_server.project.git("remote", "add", "origin", "../hub")
     assert local_server.expect_error("effects")["code"] == "not_initialised"
     request_id = local_server.call("ask", effect="deploy")["request"]
     assert [item["id"] for item in local_server.call("effects")["requests"]] == [request_id]
@@ -144,8 +146,8 @@ def test_a_repeated_key_gives_the_first_result(local_server: LocalServer, tool: 
     assert _strip_expiry(again) == _strip_expiry(first)
 
 
-def _count_entries(near: LocalServer) -> int:
-    return int(json.loads(near.read("waggle://status").text)["entries"])
+def _count_entries(local_server: LocalServer) -> int:
+    return int(json.loads(local_server.read("waggle://status").text)["entries"])
 
 
 def _strip_expiry(fields: dict[str, object]) -> dict[str, object]:
@@ -182,42 +184,42 @@ def test_output_before_voting_does_not_identify_agents(local_server: LocalServer
 
 def test_server_sees_own_and_other_processes_writes(local_server: LocalServer) -> None:
     own_task = local_server.call("task_add", title="mine")["task"]["id"]
-    other_task = local_server.field.json("task", "add", "theirs")["task"]["id"]
+    other_task = local_server.project.json("task", "add", "theirs")["task"]["id"]
     assert {item["id"] for item in local_server.call("tasks")["tasks"]} == {own_task, other_task}
 
 
-def test_store_created_after_startup_is_used(bare: Workspace) -> None:
-    near = LocalServer(bare)
-    assert near.expect_error("tasks")["code"] == "not_initialised"
-    bare.json("init")
-    assert near.call("tasks")["tasks"] == []
-    near.close()
+def test_store_created_after_startup_is_used(uninitialized_project: Workspace) -> None:
+    local_server = LocalServer(uninitialized_project)
+    assert local_server.expect_error("tasks")["code"] == "not_initialised"
+    uninitialized_project.json("init")
+    assert local_server.call("tasks")["tasks"] == []
+    local_server.close()
 
 
 def test_replaced_store_is_reopened(local_server: LocalServer) -> None:
     local_server.call("task_add", title="in the old one")
-    shutil.rmtree(local_server.field.repo_root / ".git" / "waggle")
-    for ref in local_server.field.refs("refs/waggle"):
-        local_server.field.git("update-ref", "-d", ref)
+    shutil.rmtree(local_server.project.repo_root / ".git" / "waggle")
+    for ref in local_server.project.refs("refs/waggle"):
+        local_server.project.git("update-ref", "-d", ref)
     assert local_server.expect_error("tasks")["code"] == "not_initialised"
-    local_server.field.json("init")
+    local_server.project.json("init")
     assert local_server.call("tasks")["tasks"] == []
     local_server.call("task_add", title="in the new one")
-    assert [item["title"] for item in local_server.field.json("tasks")["tasks"]] == [
+    assert [item["title"] for item in local_server.project.json("tasks")["tasks"]] == [
         "in the new one"
     ]
 
 
 def test_deleted_view_is_rebuilt(local_server: LocalServer) -> None:
     local_server.call("task_add", title="x")
-    shutil.rmtree(local_server.field.repo_root / ".git" / "waggle" / "view")
+    shutil.rmtree(local_server.project.repo_root / ".git" / "waggle" / "view")
     assert len(local_server.call("tasks")["tasks"]) == 1
-    assert len(local_server.field.json("tasks")["tasks"]) == 1
+    assert len(local_server.project.json("tasks")["tasks"]) == 1
 
 
 def test_changed_settings_apply_immediately(local_server: LocalServer) -> None:
     local_server.call("tasks")
-    config = local_server.field.repo_root / ".git" / "waggle" / "config.toml"
+    config = local_server.project.repo_root / ".git" / "waggle" / "config.toml"
     before = config.read_text()
     config.write_text("content_bytes_max = -1\n")
     assert local_server.expect_error("tasks")["code"] == "invalid"
@@ -229,15 +231,15 @@ def test_check_runs_the_tasks_own_tests_unless_the_operator_allows_more(
     local_server: LocalServer,
 ) -> None:
     local_server.call("task_add", title="fix it", tests=[TEST, "true"])
-    local_server.field.write({"calc.py": FIX})
+    local_server.project.write({"calc.py": FIX})
     candidate = local_server.call("publish")["candidate"]["id"]
     error = local_server.expect_error("check", candidate=candidate, tests=["true", "touch mark"])
     assert error["code"] == "not_allowed"
     assert "mcp_commands = true" in error["next"]
-    assert local_server.field.entries("check.record") == []
+    assert local_server.project.entries("check.record") == []
     (check,) = local_server.call("check", candidate=candidate, tests=["true"])["checks"]
     assert check["exit"] == 0
-    config = local_server.field.repo_root / ".git" / "waggle" / "config.toml"
+    config = local_server.project.repo_root / ".git" / "waggle" / "config.toml"
     allowed = config.read_text().replace("mcp_commands = false", "mcp_commands = true")
     config.write_text(allowed)
     (check,) = local_server.call("check", candidate=candidate, tests=["touch mark"])["checks"]
@@ -292,11 +294,11 @@ def test_every_resource_is_json(local_server: LocalServer, resource: Resource) -
 
 
 def test_publish_captures_the_working_tree(local_server: LocalServer) -> None:
-    local_server.field.write({"calc.py": FIX})
+    local_server.project.write({"calc.py": FIX})
     task = local_server.call("task_add", title="x")["task"]["id"]
     commit = local_server.call("publish", task=task)["candidate"]["commit"]
-    assert local_server.field.content(commit, "calc.py") == FIX.rstrip()
-    assert local_server.field.git("status", "--porcelain") == " M calc.py"
+    assert local_server.project.content(commit, "calc.py") == FIX.rstrip()
+    assert local_server.project.git("status", "--porcelain") == " M calc.py"
 
 
 # --- invisible characters ----------------------------------------------------------------------

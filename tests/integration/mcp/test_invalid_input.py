@@ -17,13 +17,13 @@ from waggle.mcp.dispatch import build_arguments_type
 from waggle.mcp.tools import load_all_tools
 
 LINES = {
-    "no JSON": "hello",
-    "half of it": '{"jsonrpc": "2.0", "id": 1, "meth',
+    "not JSON": "hello",
+    "truncated JSON": '{"jsonrpc": "2.0", "id": 1, "meth',
     "a list": "[]",
-    "no message": "{}",
+    "an empty object": "{}",
     "a number": "7",
     "too deep to read": "[" * 100_000,
-    "deep and whole": '{"jsonrpc":"2.0","id":9,"method":"ping","params":{"a":' + "[" * 5000
+    "deeply nested but valid": '{"jsonrpc":"2.0","id":9,"method":"ping","params":{"a":' + "[" * 5000
     + "]" * 5000 + "}}",
     "long": '"' + "x" * 3_000_000 + '"',
     "a control character": "\x00\x1b[2J",
@@ -31,13 +31,13 @@ LINES = {
 REQUESTS: dict[str, tuple[str, object]] = {
     "an unknown method": ("tools/sing", {}),
     "no name": ("tools/call", {}),
-    "a name that is no text": ("tools/call", {"name": 7}),
+    "a name that is not a string": ("tools/call", {"name": 7}),
     "arguments that are a list": ("tools/call", {"name": "tasks", "arguments": [1]}),
-    "arguments that are a text": ("tools/call", {"name": "tasks", "arguments": "{}"}),
+    "arguments that are a string": ("tools/call", {"name": "tasks", "arguments": "{}"}),
     "an unknown resource": ("resources/read", {"uri": "waggle://nothing"}),
     "a resource of another kind": ("resources/read", {"uri": "file:///etc/passwd"}),
     "no such task": ("resources/read", {"uri": "waggle://task/abcd"}),
-    "a climbing address": ("resources/read", {"uri": "waggle://task/../../x"}),
+    "a URI with parent directories": ("resources/read", {"uri": "waggle://task/../../x"}),
     "an unknown prompt": ("prompts/get", {"name": "x"}),
 }
 CALLS: dict[str, tuple[str, dict[str, object]]] = {
@@ -45,10 +45,10 @@ CALLS: dict[str, tuple[str, dict[str, object]]] = {
     "a tool's name with a NUL": ("tasks\0", {}),
     "an unknown argument": ("tasks", {"colour": "red"}),
     "a missing argument": ("vote", {"score": 3}),
-    "a text for a number": ("vote", {"candidate": "abcd", "score": "high"}),
+    "a string for a number": ("vote", {"candidate": "abcd", "score": "high"}),
     "a number out of bounds": ("task_add", {"title": "x", "priority": 10}),
-    "a number without end": ("vote", {"candidate": "abcd", "score": 10**400}),
-    "no number at all": ("check", {"candidate": "abcd", "timeout": float("nan")}),
+    "a huge number": ("vote", {"candidate": "abcd", "score": 10**400}),
+    "NaN": ("check", {"candidate": "abcd", "timeout": float("nan")}),
     "a NUL": ("task_add", {"title": "a\0b"}),
     "a text too long for an entry": (
         "fact_add",
@@ -56,63 +56,63 @@ CALLS: dict[str, tuple[str, dict[str, object]]] = {
     ),
     "a huge text": ("fact_add", {"entity": "e", "attribute": "a", "value": "x" * 3_000_000}),
     "deep arguments": ("task_add", {"title": [[[[[["x"]]]]]]}),
-    "a name that is none": ("task_add", {"title": "x", "as": "\n"}),
-    "a key that is none": ("task_add", {"title": "x", "key": "k" * 300}),
+    "an invalid name": ("task_add", {"title": "x", "as": "\n"}),
+    "an invalid key": ("task_add", {"title": "x", "key": "k" * 300}),
     "an option for an id": ("task_show", {"task": "--help"}),
-    "a commit that is no argument's length": ("publish", {"commit": "x" * 200_000}),
+    "a commit name too long for an argument": ("publish", {"commit": "x" * 200_000}),
     "an option for a commit": ("publish", {"commit": "--output=x"}),
 }
 
 
 @pytest.fixture(autouse=True)
-def task(field: Workspace) -> None:
+def task(project: Workspace) -> None:
     """Add one task to the store."""
-    field.json("task", "add", "the one")
+    project.json("task", "add", "the one")
 
 
-def assert_unharmed(wire: PipeClient) -> None:
+def assert_unharmed(pipe_client: PipeClient) -> None:
     """Assert that the server responds, has unchanged data and exits cleanly."""
-    assert [item["title"] for item in wire.call("tasks")["tasks"]] == ["the one"]
-    assert wire.disconnect() == (0, "", "")
+    assert [item["title"] for item in pipe_client.call("tasks")["tasks"]] == ["the one"]
+    assert pipe_client.disconnect() == (0, "", "")
 
 
-def test_malformed_lines_get_protocol_errors(wire: PipeClient) -> None:
+def test_malformed_lines_get_protocol_errors(pipe_client: PipeClient) -> None:
     for case, line in LINES.items():
-        wire.send(line)
-        response = wire.receive()
+        pipe_client.send(line)
+        response = pipe_client.receive()
         assert response["error"]["code"] in {-32700, -32600}, case
-    assert_unharmed(wire)
+    assert_unharmed(pipe_client)
 
 
-def test_invalid_requests_get_protocol_errors(wire: PipeClient) -> None:
+def test_invalid_requests_get_protocol_errors(pipe_client: PipeClient) -> None:
     for case, (method, params) in REQUESTS.items():
-        response = wire.request(method, params)
+        response = pipe_client.request(method, params)
         assert response["error"]["message"], case
         assert "Traceback" not in json.dumps(response), case
-    assert_unharmed(wire)
+    assert_unharmed(pipe_client)
 
 
-def test_invalid_tool_calls_get_error_results_with_hints(wire: PipeClient) -> None:
+def test_invalid_tool_calls_get_error_results_with_hints(pipe_client: PipeClient) -> None:
     for case, (tool, arguments) in CALLS.items():
-        result = wire.request("tools/call", {"name": tool, "arguments": arguments})["result"]
+        result = pipe_client.request("tools/call", {"name": tool, "arguments": arguments})["result"]
         assert result["isError"] is True, case
         error = result["structuredContent"]["error"]
         assert ERROR_KINDS[error["code"]].fault == "caller", (case, error)
         assert error["next"] in result["content"][0]["text"], case
-    assert_unharmed(wire)
+    assert_unharmed(pipe_client)
 
 
-def test_lone_surrogate_is_replaced(wire: PipeClient) -> None:
+def test_lone_surrogate_is_replaced(pipe_client: PipeClient) -> None:
     """JavaScript can cut an emoji in half and send one surrogate as an escape."""
     for number, text in enumerate(("a bee \\ud83d", "a bee \\uD83D \\ud83d\\udc1d")):
         call = '{"jsonrpc":"2.0","id":"%d","method":"tools/call","params":%s}'
         params = '{"name":"fact_add","arguments":{"entity":"e","attribute":"a","value":"%s"}}'
-        wire.send(call % (number, params % text))
-        response = wire.receive()
+        pipe_client.send(call % (number, params % text))
+        response = pipe_client.receive()
         assert (response["id"], response["result"]["isError"]) == (str(number), False)
-    (register,) = wire.call("fact_get", entity="e")["registers"]
+    (register,) = pipe_client.call("fact_get", entity="e")["registers"]
     assert register["value"] == "a bee \ufffd \N{HONEYBEE}"
-    assert_unharmed(wire)
+    assert_unharmed(pipe_client)
 
 
 ANY_JSON = st.recursive(

@@ -11,16 +11,16 @@ from tests.support.race.workspace import BUG, FIX, TEST, Workspace
 
 
 @pytest.mark.parametrize("era", ERAS)
-def test_full_task_workflow(field: Workspace, era: Era) -> None:
-    with connect_agent(field, "--model", "m1", era=era, name="ann") as ann:
+def test_full_task_workflow(project: Workspace, era: Era) -> None:
+    with connect_agent(project, "--model", "m1", era=era, name="ann") as ann:
         ann.call("join", roles=["build"])
         added = ann.call("task_add", title="make the test pass", tests=[TEST], key="add")
         task = added["task"]["id"]
         assert ann.call("task_take", task=task, key="take")["claimed"]
 
-        field.write({"calc.py": FIX})
+        project.write({"calc.py": FIX})
         saved = ann.call("checkpoint", task=task, note="fixed, not tested", key="save")
-        assert field.content(saved["commit"], "calc.py") == FIX.rstrip()
+        assert project.content(saved["commit"], "calc.py") == FIX.rstrip()
         publish_result = ann.call(
             "publish", task=task, summary="adds", confidence=90, key="publish"
         )
@@ -40,34 +40,34 @@ def test_full_task_workflow(field: Workspace, era: Era) -> None:
         done = ann.call("task_done", task=task, result=candidate, key="done")
         assert done["task"]["state"] == "done"
         assert task in ann.read(f"waggle://task/{task[:8]}")
-    (vote,) = field.entries("vote.cast")
+    (vote,) = project.entries("vote.cast")
     assert vote["by"] == {"model": "m1", "name": "bob"}
     assert vote["blind"] is True
-    (published,) = field.entries("candidate.publish")
+    (published,) = project.entries("candidate.publish")
     assert published["by"]["name"] == "ann"
 
 
 @pytest.mark.parametrize("era", ERAS)
-def test_check_reports_progress_on_request(field: Workspace, era: Era) -> None:
+def test_check_reports_progress_on_request(project: Workspace, era: Era) -> None:
     tests = [TEST, f"{TEST} -v"]
-    with connect_agent(field, era=era, name="ann") as ann:
+    with connect_agent(project, era=era, name="ann") as ann:
         task = ann.call("task_add", title="make the test pass", tests=tests)["task"]["id"]
-        field.write({"calc.py": FIX})
+        project.write({"calc.py": FIX})
         candidate = ann.call("publish", task=task)["candidate"]["id"]
         updates = ann.call_with_progress("check", candidate=candidate, tests=tests)
     assert updates == [(1, None, f"running {tests[0]}"), (2, None, f"running {tests[1]}")]
 
 
-def test_both_protocol_generations_get_the_same_lists(field: Workspace) -> None:
+def test_both_protocol_generations_get_the_same_lists(project: Workspace) -> None:
     lists = []
     for era in ERAS:
-        with connect_agent(field, era=era) as item:
+        with connect_agent(project, era=era) as item:
             lists.append((item.list_tools(), item.list_resource_uris()))
     assert lists[0] == lists[1]
 
 
-def test_two_agents_at_two_servers_of_one_store_see_each_other(field: Workspace) -> None:
-    with connect_agent(field, name="ann") as ann, connect_agent(field, name="bob") as bob:
+def test_two_agents_at_two_servers_of_one_store_see_each_other(project: Workspace) -> None:
+    with connect_agent(project, name="ann") as ann, connect_agent(project, name="bob") as bob:
         task = ann.call("task_add", title="one for two")["task"]["id"]
         assert bob.call("task_take", task=task)["claimed"]
         taken = ann.call("task_take", task=task)
@@ -77,8 +77,8 @@ def test_two_agents_at_two_servers_of_one_store_see_each_other(field: Workspace)
         assert task in ann.read("waggle://tasks")
 
 
-def test_gateway_agents_are_distinguished_by_as_or_warned(field: Workspace) -> None:
-    with connect_agent(field, name="gateway") as both:
+def test_gateway_agents_are_distinguished_by_as_or_warned(project: Workspace) -> None:
+    with connect_agent(project, name="gateway") as both:
         task = both.call("task_add", title="one for two", as_="ann")["task"]["id"]
         assert both.call("task_take", task=task, as_="ann")["claimed"]
         taken = both.call("task_take", task=task, as_="bob")
@@ -92,28 +92,30 @@ def test_gateway_agents_are_distinguished_by_as_or_warned(field: Workspace) -> N
         assert "`as`" not in both.call("task_take", task=other)["note"]
         again = both.call("task_take", task=other)  # this may or may not be the same agent
         assert again["claimed"]
-        assert "gateway has it" in again["note"]
-        assert "say `as`" in again["note"]
+        assert "renewed the claim of gateway" in again["note"]
+        assert "pass `as`" in again["note"]
 
 
-def test_key_is_applied_once_across_repeats_and_servers(field: Workspace, wire: PipeClient) -> None:
+def test_key_is_applied_once_across_repeats_and_servers(
+    project: Workspace, pipe_client: PipeClient
+) -> None:
     call = {"name": "task_add", "arguments": {"title": "once", "key": "k"}}
-    request_ids = {wire.send_request("tools/call", call) for _ in range(20)}
-    answers = [wire.receive() for _ in request_ids]
+    request_ids = {pipe_client.send_request("tools/call", call) for _ in range(20)}
+    answers = [pipe_client.receive() for _ in request_ids]
     assert {item["id"] for item in answers} == request_ids
     (task,) = {item["result"]["structuredContent"]["task"]["id"] for item in answers}
-    with connect_agent(field, name="wire") as another:
+    with connect_agent(project, name="wire") as another:
         assert another.call("task_add", title="once", key="k")["task"]["id"] == task
         assert [item["id"] for item in another.call("tasks")["tasks"]] == [task]
 
 
-def test_an_agent_works_in_its_own_worktree(field: Workspace) -> None:
-    worktree = field.directory / "worktree"
-    field.git("worktree", "add", "-q", "--detach", str(worktree))
-    with connect_agent(field, cwd=worktree) as item:
+def test_an_agent_works_in_its_own_worktree(project: Workspace) -> None:
+    worktree = project.directory / "worktree"
+    project.git("worktree", "add", "-q", "--detach", str(worktree))
+    with connect_agent(project, cwd=worktree) as item:
         task = item.call("task_add", title="x")["task"]["id"]
         (worktree / "calc.py").write_text(FIX)
         commit = item.call("publish", task=task)["candidate"]["commit"]
-    assert field.content(commit, "calc.py") == FIX.rstrip()
-    assert (field.repo_root / "calc.py").read_text() == BUG
-    assert json.loads(field.waggle("show", task, "--json").out)["candidates"]
+    assert project.content(commit, "calc.py") == FIX.rstrip()
+    assert (project.repo_root / "calc.py").read_text() == BUG
+    assert json.loads(project.waggle("show", task, "--json").out)["candidates"]

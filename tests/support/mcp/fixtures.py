@@ -12,7 +12,7 @@ from tests.support.race.workspace import InProcessWorkspace, Workspace
 
 
 @pytest.fixture
-def bare(
+def uninitialized_project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> Iterator[Workspace]:
     """Yield a small project with a bug and no store."""
@@ -22,23 +22,23 @@ def bare(
 
 
 @pytest.fixture
-def field(bare: Workspace) -> Workspace:
+def project(uninitialized_project: Workspace) -> Workspace:
     """Return the same project with a store."""
-    bare.json("init")
-    return bare
+    uninitialized_project.json("init")
+    return uninitialized_project
 
 
 @pytest.fixture
-def local_server(field: Workspace) -> Iterator[LocalServer]:
+def local_server(project: Workspace) -> Iterator[LocalServer]:
     """Yield an in-process dispatcher, without the protocol layer."""
-    server = LocalServer(field)
+    server = LocalServer(project)
     yield server
     server.close()
 
 
 @pytest.fixture
-def wire(field: Workspace) -> Iterator[PipeClient]:
+def pipe_client(project: Workspace) -> Iterator[PipeClient]:
     """Yield a raw pipe client of a server process."""
-    client = PipeClient(field)
+    client = PipeClient(project)
     yield client
     client.close()

@@ -15,10 +15,10 @@ from waggle.mcp.dispatch import ANONYMOUS, Caller, Dispatcher, ToolResult
 class LocalServer:
     """Calls MCP tools on the store of a test repository."""
 
-    def __init__(self, field: Workspace, caller: Caller = ANONYMOUS) -> None:
-        self.field = field
+    def __init__(self, project: Workspace, caller: Caller = ANONYMOUS) -> None:
+        self.project = project
         self.context = Context(
-            cwd=str(field.repo_root), environ=field.env, runtime=system.create_runtime()
+            cwd=str(project.repo_root), environ=project.env, runtime=system.create_runtime()
         )
         self.dispatcher = Dispatcher(self.context, caller)
 

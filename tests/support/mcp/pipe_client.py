@@ -21,11 +21,11 @@ _INITIALIZE_PARAMS = {
 class PipeClient:
     """A server process, driven through its pipes."""
 
-    def __init__(self, field: Workspace, cwd: Path | None = None, **env: str) -> None:
+    def __init__(self, project: Workspace, cwd: Path | None = None, **env: str) -> None:
         self.process = subprocess.Popen(
             [sys.executable, "-m", "waggle", "mcp"],
-            cwd=cwd or field.repo_root,
-            env={**field.env, **env},
+            cwd=cwd or project.repo_root,
+            env={**project.env, **env},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -95,20 +95,20 @@ def get_result_text(result: types.CallToolResult) -> str:
 
 
 def build_server_parameters(
-    field: Workspace, *options: str, cwd: Path | None = None
+    project: Workspace, *options: str, cwd: Path | None = None
 ) -> StdioServerParameters:
     """Return the parameters that start the server in a test repository."""
     return StdioServerParameters(
         command=sys.executable,
         args=["-m", "waggle", "mcp", *options],
-        cwd=cwd or field.repo_root,
-        env={**field.env, "PYTHONUNBUFFERED": ""},
+        cwd=cwd or project.repo_root,
+        env={**project.env, "PYTHONUNBUFFERED": ""},
     )
 
 
 @contextmanager
 def connect_agent(
-    field: Workspace,
+    project: Workspace,
     *options: str,
     era: Era = "auto",
     name: str = "client",
@@ -116,9 +116,9 @@ def connect_agent(
 ) -> Iterator[Agent]:
     """Connect a client called `name`, and assert that the server prints nothing to stderr."""
     failure = None
-    stderr_path = field.directory / f"stderr-{os.urandom(4).hex()}"
+    stderr_path = project.directory / f"stderr-{os.urandom(4).hex()}"
     with stderr_path.open("w+") as errors:
-        transport = stdio_client(build_server_parameters(field, *options, cwd=cwd), errlog=errors)
+        transport = stdio_client(build_server_parameters(project, *options, cwd=cwd), errlog=errors)
         client = Client(
             transport,
             mode=era,

@@ -13,15 +13,17 @@ from pathlib import Path
 from urllib.parse import quote, urlencode, urlsplit
 
 import pytest
-from playwright.sync_api import Browser, Dialog, Page, Request, sync_playwright
-from tests.support.race.workspace import RunningCommand, Workspace
+from playwright.sync_api import Browser, Dialog, Page, Request, expect, sync_playwright
+from tests.support.race.workspace import WAIT_TIMEOUT_S, RunningCommand, Workspace, wait_until
 
 from waggle.log.entry import Agent
 from waggle.space import Draft
 from waggle.state.facts import FactAssert
 
-PASSPHRASE = "honey comb"
+PASSPHRASE = "honey comb"  # noqa: S105 - only for tests
 """The operator's passphrase."""
+WAIT_TIMEOUT_MS = 2 * WAIT_TIMEOUT_S * 1000
+"""How long the browser waits for any condition. Only a failing test waits this long."""
 
 
 class HttpResponse:
@@ -81,10 +83,17 @@ class WebProject(Workspace):
         """Post a form, wait for its action to finish, and return the status that the page shows."""
         fields = {"key": os.urandom(12).hex(), **fields}
         assert self.post(name, fields).status == 303
-        while True:
-            status_html = self.get(f"?said={fields['key']}").text.partition('class="told ')[2]
-            if not status_html.startswith("runs"):
-                return status_html.partition("</section>")[0]
+        return self.wait_for_action(fields["key"])
+
+    def wait_for_action(self, key: str) -> str:
+        """Wait for the action of the form with `key` to finish, and return its status as HTML."""
+
+        def read_status() -> str:
+            notices = self.get(f"log?action={key}").text.partition('class="notice ')[2]
+            return notices.partition("</section>")[0]
+
+        wait_until(lambda: not read_status().startswith("running"), "the action has finished")
+        return read_status()
 
     def add_conflicting_facts(self, entity: str, attribute: str, **values: str) -> None:
         """Record a different value for each agent, none of which supersedes another."""
@@ -102,7 +111,7 @@ class WebProject(Workspace):
         """Send an arbitrary request to the server."""
         url_parts = urlsplit(self.url)
         connection = http.client.HTTPConnection(
-            url_parts.hostname or "", url_parts.port, timeout=60
+            url_parts.hostname or "", url_parts.port, timeout=WAIT_TIMEOUT_S
         )
         try:
             # Underscores in keyword names stand for hyphens, as in `Sec_Fetch_Site`.
@@ -118,6 +127,15 @@ class WebProject(Workspace):
         """Return the idempotency key of a form on a page."""
         match = re.search(r'name="key" value="(\w+)"', self.get(path).text)
         return match[1] if match else os.urandom(12).hex()
+
+
+def expect_action_result(page: Page, text: str) -> None:
+    """Wait until the page shows `text` as the result of a form that succeeded.
+
+    A slow action is first shown as running, and the page reloads when it ends. Call this before the
+    next click, or that reload may discard the click.
+    """
+    expect(page.locator(".notice.done")).to_contain_text(text)
 
 
 @pytest.fixture
@@ -136,12 +154,15 @@ def chromium() -> Iterator[Browser]:
     """
     program = shutil.which("chromium") or shutil.which("google-chrome")
     if program is None:
-        pytest.skip("chromium is not installed: nobody drives the page in a browser")
+        pytest.skip("the browser tests need chromium, which is not installed")
     # Chromium's own sandbox does not work as root, and only matters for untrusted pages.
     root = ["--no-sandbox"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
     quiet = ["--disable-background-networking", "--disable-sync", "--no-first-run"]
+    expect.set_options(timeout=WAIT_TIMEOUT_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=program, args=[*root, *quiet])
+        browser = playwright.chromium.launch(
+            executable_path=program, args=[*root, *quiet], timeout=WAIT_TIMEOUT_MS
+        )
         yield browser
         browser.close()
 
@@ -150,6 +171,7 @@ def chromium() -> Iterator[Browser]:
 def page(chromium: Browser) -> Iterator[Page]:
     """Yield a new page, and assert that it made no external request and had no error."""
     context = chromium.new_context()
+    context.set_default_timeout(WAIT_TIMEOUT_MS)
     new_page = context.new_page()
     problems: list[str] = []
 

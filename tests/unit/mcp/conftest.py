@@ -1,5 +1,5 @@
 """Shared fixtures that the tests in this directory use."""
 
-from tests.support.mcp.fixtures import bare, field, local_server, wire
+from tests.support.mcp.fixtures import local_server, pipe_client, project, uninitialized_project
 
-__all__ = ["bare", "field", "local_server", "wire"]
+__all__ = ["local_server", "pipe_client", "project", "uninitialized_project"]

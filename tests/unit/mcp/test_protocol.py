@@ -204,12 +204,14 @@ def test_any_request_gets_a_response(message: Mapping[str, object]) -> None:
         assert client.receive()["id"] == message["id"]
 
 
-def test_client_name_is_used_for_the_whole_session(field: Workspace, wire: PipeClient) -> None:
-    wire.call("task_add", title="early")
-    assert wire.request("resources/read", {"uri": "waggle://tasks"})["result"]["contents"]
-    wire.call("task_add", title="late")
-    assert [item["by"]["name"] for item in field.entries("task.add")] == ["wire", "wire"]
-    assert wire.disconnect() == (0, "", "")
+def test_client_name_is_used_for_the_whole_session(
+    project: Workspace, pipe_client: PipeClient
+) -> None:
+    pipe_client.call("task_add", title="early")
+    assert pipe_client.request("resources/read", {"uri": "waggle://tasks"})["result"]["contents"]
+    pipe_client.call("task_add", title="late")
+    assert [item["by"]["name"] for item in project.entries("task.add")] == ["wire", "wire"]
+    assert pipe_client.disconnect() == (0, "", "")
 
 
 def test_only_plain_invocation_starts_the_server_early() -> None:

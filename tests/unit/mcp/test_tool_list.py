@@ -81,10 +81,10 @@ def test_writes_take_key_and_as_and_reads_are_marked_read_only(tool: Tool) -> No
 @pytest.mark.parametrize("item", [*TOOLS, *RESOURCES], ids=get_name)
 def test_fixed_and_hidden_fields_exist(item: Tool | Resource) -> None:
     operation = load_command(item.operation)
-    fields = {field.name for field in msgspec.structs.fields(operation.request_type)}
+    fields = {project.name for project in msgspec.structs.fields(operation.request_type)}
     assert {name for name, _ in item.fixed} <= fields
     assert set(item.hidden) <= {
-        field.name for field in msgspec.structs.fields(operation.result_type)
+        project.name for project in msgspec.structs.fields(operation.result_type)
     }
 
 
@@ -99,8 +99,8 @@ def test_mcp_reference_is_up_to_date() -> None:
     assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    written = (ROOT / "docs" / "MCP.md").read_text(encoding="utf-8")
-    assert module.page() == written, "run `python tools/mcp_page.py > docs/MCP.md`"
+    written = (ROOT / "docs" / "reference" / "mcp.md").read_text(encoding="utf-8")
+    assert module.page() == written, "run `make generate`"
 
 
 def iter_patterns(schema: object) -> Iterator[str]:

@@ -9,7 +9,7 @@ from difflib import SequenceMatcher
 from pathlib import Path
 
 from hypothesis import given, settings
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 
 from waggle.web.diff_align import (
     PAIRED_MIN,
@@ -21,7 +21,7 @@ from waggle.web.diff_align import (
 )
 from waggle.web.highlight import detect_language, highlight_lines, split_runs_at_marks
 
-LINES = some.lists(some.sampled_from(["a", "b", "c", "if x:", "", "  y = 1"]), max_size=30)
+LINES = st.lists(st.sampled_from(["a", "b", "c", "if x:", "", "  y = 1"]), max_size=30)
 
 
 def compute_edits(base: Sequence[str], new: Sequence[str]) -> list[Edit]:
@@ -118,14 +118,14 @@ def test_only_lines_with_something_in_common_are_marked() -> None:
     assert find_differing_spans("import os", "class Bee:") == ((), ())
 
 
-@given(some.text(alphabet="ab\n\r\u202e\ufeff\x1b\"'#\\ =1", max_size=200))
+@given(st.text(alphabet="ab\n\r\u202e\ufeff\x1b\"'#\\ =1", max_size=200))
 def test_highlighting_preserves_every_character(text: str) -> None:
     lines = tuple(text.split("\n"))
     result = highlight_lines(detect_language("bee.py"), lines)
     assert ["".join(fragment for _, fragment in runs) for runs in result] == [*lines]
 
 
-@given(some.text(max_size=30), some.tuples(some.integers(0, 30), some.integers(0, 30)))
+@given(st.text(max_size=30), st.tuples(st.integers(0, 30), st.integers(0, 30)))
 def test_splitting_at_marks_preserves_every_character(text: str, mark: tuple[int, int]) -> None:
     span = min(mark), max(mark)
     result = split_runs_at_marks([("k", text[:7]), ("", text[7:])], [span])

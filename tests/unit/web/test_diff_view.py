@@ -49,17 +49,17 @@ def test_each_file_has_a_status_description(project: Path) -> None:
     (project / HOSTILE_NAME).write_text("new\n")
     (project / "edited.py").write_text((project / "edited.py").read_text().replace("edited 7", "7"))
     files = compare_by_path(project, commit(project))
-    descriptions = {path: item.left.what for path, item in files.items() if item.left}
+    descriptions = {path: item.left.description for path, item in files.items() if item.left}
     assert descriptions == {
-        "away.py": "was moved.py",
-        "linked.py": "is a link now",
-        "run.py": "is a program now",
+        "away.py": "renamed from moved.py",
+        "linked.py": "now a symlink",
+        "run.py": "now executable",
         "gone.py": "deleted",
         "bee.png": "",
         HOSTILE_NAME: "new",
         "edited.py": "",
     }
-    assert files["bee.png"].opaque
+    assert files["bee.png"].skip_reason
     assert (
         list_left_lines(files["edited.py"], "gone"),
         list_left_lines(files["edited.py"], "new"),
@@ -95,7 +95,7 @@ def test_files_are_ordered_by_review_effort(project: Path) -> None:
     assert [path for path, file in files.items() if file.is_same] == [
         ".envrc", "edited.py", "README.md", "package-lock.json",
     ]  # fmt: skip
-    assert files[".envrc"].obeyed
+    assert files[".envrc"].warning
 
 
 def test_long_lines_are_truncated_except_in_single_file_view(project: Path) -> None:

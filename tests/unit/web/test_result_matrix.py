@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from hypothesis import given
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 
 from waggle.testrunner.results import TestOutcome
 from waggle.web import result_matrix
@@ -56,8 +56,8 @@ def test_tests_of_a_newly_loading_file_replace_its_column() -> None:
 
 
 @given(
-    some.lists(
-        some.tuples(some.sampled_from("abc"), some.booleans(), some.text("pf", max_size=4)),
+    st.lists(
+        st.tuples(st.sampled_from("abc"), st.booleans(), st.text("pf", max_size=4)),
         max_size=300,
     )
 )
@@ -77,10 +77,10 @@ def test_cells_fit_and_never_overlap(rows: list[tuple[str, bool, str]]) -> None:
     grid = result_matrix.arrange_matrix(columns)
     places = [column.x for column in grid.columns]
     assert all(after - before >= grid.step for before, after in pairwise(places))
-    assert len(places) + grid.left_out == len(columns)
+    assert len(places) + grid.omitted == len(columns)
     assert len(places) <= TESTS_MAX
     assert grid.width <= WIDTH + 60
-    if grid.left_out:
+    if grid.omitted:
         assert all(column.discrimination for column in grid.columns)
     for label in (*grid.files, *grid.parts):
         assert 0 <= label.x <= label.x + label.width <= grid.width

@@ -40,13 +40,13 @@ for (const selectAll of queryAll("[data-selects]")) {
 }
 
 // Reload when the submitted form's action ends, unless that would discard the user's input.
-const submitted = new URLSearchParams(location.search).get("said");
+const submitted = new URLSearchParams(location.search).get("action");
 let edited = false;
 document.addEventListener("input", () => (edited = true));
 
 // Show a test cell's tooltip text immediately. The arrow keys move through the cells of a row.
 const selectCell = (cell) => {
-  const caption = document.getElementById("say");
+  const caption = document.getElementById("test-caption");
   if (!cell || !caption) return;
   for (const element of queryAll(".matrix .at")) element.classList.remove("at");
   cell.classList.add("at");
@@ -77,10 +77,10 @@ function applyUpdate(update) {
     const [attribute, name] = element.dataset.set.split(" "); // for example, an SVG path
     if (name in update) element.setAttribute(attribute, update[name]);
   }
-  for (const action of queryAll("[data-act]")) {
-    const seconds = update.acts[action.dataset.act];
+  for (const action of queryAll("[data-action]")) {
+    const seconds = update.actions[action.dataset.action];
     if (seconds !== undefined) action.querySelector("[data-seconds]").textContent = seconds;
-    else if (action.dataset.act === submitted && !edited) location.reload();
+    else if (action.dataset.action === submitted && !edited) location.reload();
     else action.querySelector("a").textContent = "Finished: show the result";
   }
   const { mark, needed } = document.body.dataset;
