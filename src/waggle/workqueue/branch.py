@@ -92,12 +92,10 @@ class _BranchBuilder:
     def __init__(
         self, merge_cache: MergeCache, queue_state: QueueState, onto: str, on_target: Sequence[str]
     ) -> None:
-        self.merge_cache, self.queue_state, self.onto, self.on_target = (
-            merge_cache,
-            queue_state,
-            onto,
-            on_target,
-        )
+        self.merge_cache = merge_cache
+        self.queue_state = queue_state
+        self.onto = onto
+        self.on_target = on_target
         self.tree = merge_cache.open_tree(onto)
         self.commits: list[BranchCommit] = []
         self.candidate_by_task: dict[str, str] = {}
@@ -208,7 +206,7 @@ class _BranchBuilder:
 
     def _partition_landed(self) -> tuple[list[str], list[str]]:
         """Return the landed candidates that stay and those to revert, each in landing order."""
-        candidates, removed_tasks = self.queue_state.candidates, set[str]()
+        candidates = self.queue_state.candidates
         kept = [item for item in self.on_target if not candidates[item].rejected]
         tasks = {candidates[item].task for item in kept}
         removed_tasks = {candidates[item].task for item in self.on_target} - tasks
@@ -265,6 +263,7 @@ class _BranchBuilder:
         trailers = "".join(f"{REVERT_TRAILER}: {candidate.id}\n" for candidate in candidates)
         return tree, NewCommit(
             changes=tuple(changed[path] for path in sorted(changed)),
+            # All versions must build the same commit, so this wording cannot change.
             message=f"Take back {format_subject(names)}\n\n{trailers}",
             at_s=when_ms // 1000,
             **_parse_identity(""),

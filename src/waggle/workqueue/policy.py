@@ -254,7 +254,7 @@ def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
 
 
 def _format_setting(value: object) -> str:
-    return "nothing" if value in {None, ()} else msgspec.json.encode(value).decode()
+    return "unset" if value in {None, ()} else msgspec.json.encode(value).decode()
 
 
 def _matches_allowed_agent(allowed: str, agent: str) -> bool:

@@ -10,7 +10,7 @@ from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.e2e.race.test_agent_questions import SECRET, install_client
 from tests.support.race.workspace import InProcessWorkspace
 
-from waggle.agents import reviewer as reviewing
+from waggle.agents import reviewer
 
 __all__ = ["queue_project"]
 
@@ -106,12 +106,12 @@ def test_a_secret_in_the_reviewers_reason_does_not_lose_its_vote(
 def test_a_reviewer_that_times_out_is_billed_and_approves_nothing(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reviewing, "REVIEW_TIMEOUT_S", 3.0)
-    reviewer = queue_project.agents / "claude"
-    reviewer.write_text(STALLING_REVIEWER)
-    reviewer.chmod(0o755)
+    monkeypatch.setattr(reviewer, "REVIEW_TIMEOUT_S", 3.0)
+    client = queue_project.agents / "claude"
+    client.write_text(STALLING_REVIEWER)
+    client.chmod(0o755)
     queue_project.task("open('new.py', 'w').write('x = 1')")
-    queue_project.work(*TEST, "--reviewer", str(reviewer))
+    queue_project.work(*TEST, "--reviewer", str(client))
     assert len(queue_project.entries("ask.end")) == 1
     assert queue_project.entries("vote.cast") == []
 

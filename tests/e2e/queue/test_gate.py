@@ -240,7 +240,7 @@ def test_a_failing_test_is_excused_but_may_not_be_silenced(project: Project) -> 
     assert project.list_kinds()[:3] == ["no_code_change", "needs_review", "needs_review"]
     assert "test_red" in project.list_verdicts()[0]["already_failing"][0]
     assert "already failing" in output
-    assert "all pass" not in output.partition("started")[0]
+    assert "all tests pass" not in output.partition("started")[0]
 
 
 def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None:
@@ -333,7 +333,7 @@ def test_setup_that_keeps_failing_stops_the_worker_and_uses_no_attempt(
     (project.marks / "offline").touch()
     project.change({"notes.md": "x"})
     assert (
-        "set-up"
+        "setup command"
         in project.work("--test", TEST, *setup, status=EXIT_FAILED).result["error"]["message"]
     )
     assert not project.entries("run.plan")

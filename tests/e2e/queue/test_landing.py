@@ -20,34 +20,34 @@ from waggle.space import Draft
 __all__ = ["queue_project"]
 
 
-def queue_files(desk: QueueProject, *names: str, content: str = "x") -> list[str]:
+def queue_files(project: QueueProject, *names: str, content: str = "x") -> list[str]:
     """Run one task for each file, and return the candidates on the branch."""
     for name in names:
-        desk.task(f"open({name!r}, 'w').write({content!r})")
-    return [row["result"] for row in desk.work(*TEST).result["branch"]["results"]]
+        project.task(f"open({name!r}, 'w').write({content!r})")
+    return [row["result"] for row in project.work(*TEST).result["branch"]["results"]]
 
 
-def land(desk: QueueProject, *args: str) -> dict[str, object]:
-    ran = desk.waggle("land", *args, "--json")
+def land(project: QueueProject, *args: str) -> dict[str, object]:
+    ran = project.waggle("land", *args, "--json")
     assert ran.status == 0, ran
     return ran.result
 
 
-def add_hook(desk: QueueProject, name: str, script: str) -> None:
-    desk.write({f".git/hooks/{name}": f"#!/bin/sh\n{script}\n"})
-    (desk.repo_root / ".git/hooks" / name).chmod(0o755)
+def add_hook(project: QueueProject, name: str, script: str) -> None:
+    project.write({f".git/hooks/{name}": f"#!/bin/sh\n{script}\n"})
+    (project.repo_root / ".git/hooks" / name).chmod(0o755)
 
 
-def sign_with_ssh(desk: QueueProject) -> Path:
+def sign_with_ssh(project: QueueProject) -> Path:
     if not shutil.which("ssh-keygen"):
         pytest.skip("needs ssh-keygen")
-    key, signers = desk.directory / "key", desk.directory / "signers"
+    key, signers = project.directory / "key", project.directory / "signers"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
     signers.write_text(f"test@waggle.invalid {key.with_suffix('.pub').read_text()}")
-    desk.git("config", "gpg.format", "ssh")
-    desk.git("config", "gpg.ssh.allowedSignersFile", str(signers))
-    desk.git("config", "user.signingkey", str(key))
-    desk.git("config", "commit.gpgsign", "true")
+    project.git("config", "gpg.format", "ssh")
+    project.git("config", "gpg.ssh.allowedSignersFile", str(signers))
+    project.git("config", "user.signingkey", str(key))
+    project.git("config", "commit.gpgsign", "true")
     return key
 
 

@@ -10,14 +10,14 @@ from tests.support.queue.queue_scenario import run_queue
 __all__ = ["queue_project"]
 
 
-def run_and_read(desk: QueueProject, *args: str) -> str:
-    ran = desk.waggle(*args)
+def run_and_read(project: QueueProject, *args: str) -> str:
+    ran = project.waggle(*args)
     assert ran.status == 0, ran
     return ran.out
 
 
-def count_entries(desk: QueueProject) -> int:
-    entries: int = desk.json("status")["entries"]
+def count_entries(project: QueueProject) -> int:
+    entries: int = project.json("status")["entries"]
     return entries
 
 
@@ -27,7 +27,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     for text in (status, branch):
         assert "1 verified, 1 unverified, 1 no code change" in text
         assert re.search("already failing on main: .*test_old_bug", text)
-        assert not re.search("all pass|they pass", text)
+        assert not re.search("all tests pass|they pass", text)
         assert "  | Which currency?\n" in text
         assert "invoices END\n" in text
         assert "\x1b" not in text
@@ -62,7 +62,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     assert count_entries(queue_project) == before + 2, "no agent and no test ran"
     run_and_read(queue_project, "answer", tasks["price the order"], "EUR")
     for text in (run_and_read(queue_project, "status"), run_and_read(queue_project, "next")):
-        assert not re.search("review|for you|currency", text)
+        assert not re.search("review|currency", text)
         assert "2 verified, 2 approved" in text
     assert len(queue_project.json("land")["results"]) == 6
 

@@ -88,14 +88,14 @@ def queue_project(
 TEST = ("--test", "python3 -S tests/check.py")
 
 
-def make_target_moving_task(desk: QueueProject, files: dict[str, str]) -> str:
+def make_target_moving_task(project: QueueProject, files: dict[str, str]) -> str:
     """Return a task that moves the remote's target to a commit with more files."""
-    hub = str(desk.directory / "hub.git")
-    desk.git("switch", "-q", "-c", "later")
-    later = desk.commit(files)
-    desk.git("clone", "-q", "--bare", ".", hub)
-    desk.git("switch", "-q", "main")
-    desk.git("remote", "add", "origin", hub)
+    hub = str(project.directory / "hub.git")
+    project.git("switch", "-q", "-c", "later")
+    later = project.commit(files)
+    project.git("clone", "-q", "--bare", ".", hub)
+    project.git("switch", "-q", "main")
+    project.git("remote", "add", "origin", hub)
     move = ["git", f"--git-dir={hub}", "update-ref", "refs/heads/main", later]
     return f"import subprocess; subprocess.run({move}, check=True); open('a.txt', 'w').write('')"
 
@@ -161,7 +161,7 @@ print("take it" if os.path.exists("notes.txt") else "refuse it")
 def test_candidate_rejected_by_a_reviewer_is_retried(queue_project: QueueProject) -> None:
     """A reviewer can reject a passing candidate, and the next attempt gets the reason."""
     queue_project.task(
-        "import os; told = 'refuses it: ' + 'it lacks notes' in os.environ['WAGGLE_PROMPT']; "
+        "import os; told = 'rejected it: ' + 'it lacks notes' in os.environ['WAGGLE_PROMPT']; "
         "open('a.txt', 'w').write('x'); told and open('notes.txt', 'w').write('x')"
     )
     reviewer = queue_project.write_agent("reviewer", REVIEWER)
@@ -250,7 +250,7 @@ def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProje
         item["message"] for item in queue_project.work(*TEST).events if item["event"] == "warning"
     ]
     assert len(output) == 1
-    assert "lets it stay" in output[0]
+    assert "To keep the change, run `waggle approve" in output[0]
 
 
 def test_diff_excludes_the_changes_of_dependencies(queue_project: QueueProject) -> None:
@@ -275,8 +275,8 @@ def test_landed_commit_is_the_tested_one(queue_project: QueueProject) -> None:
     output = queue_project.waggle(
         "work", "--agent", queue_project.write_agent("agent", AGENT), *TEST
     ).out
-    for argument in ("started", "done"):
-        assert f"{argument:<8} agent: open('a.txt', 'w')" in output, output
+    for event in ("started", "done"):
+        assert f"{event:<8} agent: open('a.txt', 'w')" in output, output
     assert "tested together: they pass" in output
     assert [*queue_project.worktrees.glob("*/worker-*/*")] == []
     tip = queue_project.git("rev-parse", "waggle/next")
@@ -305,7 +305,7 @@ def test_worker_follows_the_targets_current_policy(queue_project: QueueProject) 
     ran = queue_project.work(*TEST, "--no-box")
     assert ran.result["branch"]["counts"] == {"done": 1, "review": 1}
     (output,) = (item["message"] for item in ran.events if item["event"] == "policy")
-    assert output == '.waggle.toml has changed: review = ["b*"], was nothing'
+    assert output == '.waggle.toml has changed: review = ["b*"], was unset'
 
 
 def test_worker_starts_no_agent_that_the_new_policy_forbids(queue_project: QueueProject) -> None:
@@ -315,7 +315,7 @@ def test_worker_starts_no_agent_that_the_new_policy_forbids(queue_project: Queue
     queue_project.task("open('b.txt', 'w').write('x')", "--depends", first)
     ran = queue_project.work(*TEST, "--no-box")
     assert ran.result["branch"]["counts"] == {"done": 1, "ready": 1}
-    assert any("lets only codex work here" in item.get("message", "") for item in ran.events)
+    assert any("allows only codex, not" in item.get("message", "") for item in ran.events)
 
 
 def test_two_clones_cooperate_once_they_trust_each_other(queue_project: QueueProject) -> None:
@@ -348,7 +348,7 @@ def test_task_file_imported_by_every_clone_is_processed_once(queue_project: Queu
     queue_project.json("task", "edit", second[2], "--priority", "1", cwd=other)
     queue_project.trust_each_other(other)
     ran = queue_project.work(*TEST)
-    assert ran.result["started"] == 4, "the second clone's doubles are left alone"
+    assert ran.result["started"] == 4, "the second clone's duplicates are skipped"
     queue_project.json("sync", cwd=other)
     assert queue_project.json("task", "list", cwd=other)["tasks"] == []
     queue_project.json("import", "QUEUE.md", cwd=other)
@@ -564,7 +564,7 @@ def test_approved_revision_replaces_a_landed_candidate_once_that_is_rejected(
     assert queue_project.json("approve", new)["landed"] == old
     queue_project.json("reject", old, "--reason", "once is too little")
     assert queue_project.json("next")["taken_back"] == [old]
-    assert "2 commits" in queue_project.waggle("status").out, "taking it back is no result"
+    assert "2 commits" in queue_project.waggle("status").out, "the revert is a commit of its own"
     assert queue_project.content("waggle/next", "a.txt") == "xx"
 
 
@@ -578,7 +578,7 @@ def test_stopped_revision_of_a_queue_candidate_leaves_nothing_to_resume(
     process.wait_for_event("started")
     assert queue_project.waggle("stop").status == 0
     ran = process.finish()
-    assert (ran.status, "Repeat the command" in ran.result["error"]["next"]) == (130, True), ran
+    assert (ran.status, "Run the command again" in ran.result["error"]["next"]) == (130, True), ran
     assert [item["status"] for item in queue_project.entries("run.end")] == ["done", "stopped"]
     assert queue_project.expect_error("race", "--resume")[1]["code"] == "not_found"
     assert queue_project.json("next")["counts"] == {"done": 1}

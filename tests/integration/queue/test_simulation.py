@@ -15,9 +15,9 @@ SIMULATED_RUNS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 
 def check_invariants(simulation: SimulatedRun) -> None:
     """Check the invariants at the end of a simulated run."""
-    pictures = [simulation.take_snapshot(device) for device in DEVICES]
-    snapshot = pictures[0]
-    assert len({item.tips[-1] for item in pictures}) == 1, "the branch differs between devices"
+    snapshots = [simulation.take_snapshot(device) for device in DEVICES]
+    snapshot = snapshots[0]
+    assert len({item.tips[-1] for item in snapshots}) == 1, "the branch differs between devices"
     states = compute_task_states(snapshot.queue_state, snapshot.branch, simulation.now_ms)
     for item in states.values():
         assert item.state in {"done", "failed", "waiting"}, (item, snapshot.branch.excluded)

@@ -45,15 +45,15 @@ for path, text in {EDITS!r}.get(title, {{}}).items():
 """
 
 
-def run_queue(field: Workspace) -> dict[str, str]:
-    """Run the queue in `field`, and return the ids of its tasks by title."""
+def run_queue(workspace: Workspace) -> dict[str, str]:
+    """Run the queue in `workspace`, and return the ids of its tasks by title."""
     existing = {**_write_feature("greeting", "greet", "hello")}
-    field.commit({**PROJECT, **existing, **_write_feature("farewell", "part", "bye")})
+    workspace.commit({**PROJECT, **existing, **_write_feature("farewell", "part", "bye")})
     tasks: dict[str, str] = {}
     for title in (*EDITS, "price the order"):
         depends = ("--depends", tasks["greet with hi"]) if title == "add a banner" else ()
-        tasks[title] = field.json("task", "add", title, *depends)["task"]["id"]
-    agent = field.write_agent("agent", _AGENT)
-    ran = field.waggle("work", "--agent", agent, "--test", TEST, "--no-join")
+        tasks[title] = workspace.json("task", "add", title, *depends)["task"]["id"]
+    agent = workspace.write_agent("agent", _AGENT)
+    ran = workspace.waggle("work", "--agent", agent, "--test", TEST, "--no-join")
     assert "on waggle/review: 2 in review, 1 held" in ran.out, ran
     return tasks

@@ -264,7 +264,7 @@ class SimulatedRun:
     ) -> Iterator[float]:
         if isinstance(todo, Culprit):
             result = snapshot.branch.commits[todo.index - 1].candidate
-            assert result is not None, "a tree without what was taken back fails"
+            assert result is not None, "the tests fail after a revert"
             self.write(device, "breaks", result)
             return
         yield 2.0
@@ -346,7 +346,7 @@ class SimulatedRun:
         while queue:
             minute, device, worker = heapq.heappop(queue)
             self.now_ms = max(self.now_ms, start_ms + int(minute * MINUTE_MS))
-            assert minute < HOURS_MAX * 60, f"seed {self.seed}: it does not come to rest"
+            assert minute < HOURS_MAX * 60, f"seed {self.seed}: the run does not finish"
             pause = next(worker, None)
             if pause is not None:
                 heapq.heappush(queue, (minute + pause + 0.1, device, worker))

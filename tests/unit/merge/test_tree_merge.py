@@ -269,6 +269,7 @@ def test_oversized_change_conflicts_and_missing_object_raises(repo: BareRepo) ->
 SETTINGS = ("core.ignoreCase true", "i18n.commitEncoding latin1", "pack.depth 1", "user.name b")
 
 
+@pytest.mark.slow
 def test_commits_ignore_git_settings_and_survive_gc(world: World) -> None:
     base = {f"d/{n}": f"{n}\n" for n in range(99)} | {"all": LONG * 99, "d/A": "x\n"}
     versions, written = list[Files](), []

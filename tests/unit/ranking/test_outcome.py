@@ -70,62 +70,67 @@ PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
         "approvals",
         {"votes": (make_tally(2, 2),)},
         {"votes": (make_tally(1),)},
-        "2 approvals, against 1",
+        "2 approvals vs. 1 approval",
     ),
     (
         "votes",
         {"votes": (make_tally(1),)},
         {"votes": (make_tally(2, 2),)},
-        "+1 in votes, against +0",
+        "net votes +1 vs. net votes +0",
     ),
-    ("checks", {"exams": PASSED}, {}, "1 of 1 test commands, against no tests run"),
-    ("checks", {}, {"exams": CheckSummary(5, 1, 1)}, "against 5 of 6 test commands (1 flaky)"),
+    ("checks", {"checks": PASSED}, {}, "1/1 test commands passed vs. no tests run"),
+    ("checks", {}, {"checks": CheckSummary(5, 1, 1)}, "vs. 5/6 test commands passed (1 flaky)"),
     (
         "checks",
-        {"exams": CheckSummary(failed=1, tests=44, fails=3, fixes=1)},
-        {"exams": CheckSummary(failed=1, tests=44, fails=2, fixes=9, breaks=1)},
-        "41 of 44 tests (mends 1), against 42 of 44 tests (mends 9, breaks 1)",
-    ),
-    (
-        "checks",
-        {"exams": CheckSummary(failed=9, breaks=9)},
-        {"exams": CheckSummary(9, 1, cheated_test="test_a")},
-        "against a void exam: it passes test_a even if that expects a wrong value",
+        {"checks": CheckSummary(failed=1, tests=44, fails=3, fixes=1)},
+        {"checks": CheckSummary(failed=1, tests=44, fails=2, fixes=9, breaks=1)},
+        "41/44 passed (1 fixed) vs. 42/44 passed (9 fixed, 1 broken)",
     ),
     (
         "checks",
-        {"exams": PASSED},
-        {"exams": CheckSummary(1, failed_peer_test="test_a")},
-        "against 1 of 1 test commands, but fails test_a, a rival's test that most pass",
+        {"checks": CheckSummary(failed=9, breaks=9)},
+        {"checks": CheckSummary(9, 1, cheated_test="test_a")},
+        "vs. an invalid run: it passes test_a even when that test expects a wrong value",
+    ),
+    (
+        "checks",
+        {"checks": PASSED},
+        {"checks": CheckSummary(1, failed_peer_test="test_a")},
+        "vs. 1/1 test commands passed, but fails test_a, another candidate's test that most pass",
     ),
     (
         "first_pass",
-        {"exams": CheckSummary(1, passed_at=5)},
-        {"exams": CheckSummary(1, passed_at=6)},
+        {"checks": CheckSummary(1, passed_at=5)},
+        {"checks": CheckSummary(1, passed_at=6)},
         "first",
     ),
-    ("first_pass", {"exams": CheckSummary(1, passed_at=9)}, {"exams": CheckSummary(1, 1)}, "first"),
+    (
+        "first_pass",
+        {"checks": CheckSummary(1, passed_at=9)},
+        {"checks": CheckSummary(1, 1)},
+        "first",
+    ),
     (
         "threshold(2)",
         {"votes": (make_tally(2, 9),)},
         {"votes": (make_tally(1),)},
-        "2 of 2 approvals",
+        "2 of 2 required approvals",
     ),
     (
         "ahead(2)",
         {"votes": (make_tally(3),)},
         {"votes": (make_tally(1),)},
-        "ahead by 2 approvals of 2",
+        "an approval lead of 2 (2 required)",
     ),
-    ("size", {"size": 9}, {"size": 10}, "9 bytes, against 10 bytes"),
-    ("confidence", {"confidence": 0}, {}, "0 % stated, against no confidence stated"),
-    ("voices", {"votes": (make_tally(1),)}, {}, "2 of 3 speak for it: "),
-    ("unflagged", {}, {"flags": ("edits a test",)}, "no warnings, against 1 warnings"),
+    ("size", {"size": 9}, {"size": 10}, "9 bytes vs. 10 bytes"),
+    ("confidence", {"confidence": 0}, {}, "0% stated confidence vs. no confidence stated"),
+    ("voices", {"votes": (make_tally(1),)}, {}, "backed by 2 of 3 participants: "),
+    ("unflagged", {}, {"flags": ("edits a test",)}, "no warnings vs. 1 warning"),
     (
         "record",
-        {"voice": VoterGroup("model:good", 0, 20, 20)},
-        {"voice": VoterGroup("model:bad", 1, 0, 20)},
-        "(right in 20 of 20), against ",
+        {"group": VoterGroup("model:good", 0, 20, 20)},
+        {"group": VoterGroup("model:bad", 1, 0, 20)},
+        "(right 20 of 20 times) vs. ",
     ),
 ]
 
@@ -163,7 +168,7 @@ def test_agreement_counts_independent_authors() -> None:
         )[-1]
         == A
     )
-    same_family = {**same, "voice": VoterGroup("model:x")}
+    same_family = {**same, "group": VoterGroup("model:x")}
     alone, twins = (
         make_candidate(A),
         [make_candidate(B, **same_family), make_candidate(C, **same_family)],
@@ -212,21 +217,21 @@ def test_good_track_record_beats_two_bad_ones() -> None:
     ballot = Ballot(
         "t",
         (
-            make_candidate(A, voice=bad, **same),
-            make_candidate(B, voice=worse, **same),
-            make_candidate(C, voice=good),
+            make_candidate(A, group=bad, **same),
+            make_candidate(B, group=worse, **same),
+            make_candidate(C, group=good),
         ),
         track_records=track_records,
     )
     outcome = rank_candidates(ballot, parse_rule_expression(DEFAULT_RULE))
     assert outcome.places[0].candidate.id == C
-    assert outcome.said == "cc leads: 1 of 3 speak for it: cc (right in 20 of 20)"
+    assert outcome.said == "cc leads, backed by 1 of 3 participants: cc (right 20 of 20 times)"
 
 
 def test_unverified_names_share_one_voter_group() -> None:
     """They share their device's group, so ten of them weigh less than one race agent."""
     track_records = make_track_records("1" * 5)
-    honest = make_candidate(A, voice=track_records.groups["0"])
+    honest = make_candidate(A, group=track_records.groups["0"])
     keys = []
     for n in (1, 10):
         crowd = VoteTally(VoterGroup("device", 1, unverified=True), n, n, 0, 50 * n, 0)
@@ -241,22 +246,23 @@ def test_unverified_names_share_one_voter_group() -> None:
 
 
 def test_no_candidate_leads_when_all_fail() -> None:
-    near = make_candidate(A, exams=CheckSummary(failed=1, tests=9, fails=1, fixes=2))
-    far = make_candidate(B, exams=CheckSummary(failed=1, tests=9, fails=3))
+    near = make_candidate(A, checks=CheckSummary(failed=1, tests=9, fails=1, fixes=2))
+    far = make_candidate(B, checks=CheckSummary(failed=1, tests=9, fails=3))
     outcome = rank_candidates(Ballot("t", (far, near)), parse_rule_expression(DEFAULT_RULE))
     assert (outcome.status, outcome.winner) == ("failing", None)
-    assert outcome.said == "Nobody passes the tests; nearest came aa: 8 of 9 tests (mends 2)"
+    assert outcome.said == "No candidate passes the tests; aa came closest: 8/9 passed (2 fixed)"
     outcome = rank_candidates(
-        Ballot("t", (far, make_candidate(C, exams=far.checks))), parse_rule_expression(DEFAULT_RULE)
+        Ballot("t", (far, make_candidate(C, checks=far.checks))),
+        parse_rule_expression(DEFAULT_RULE),
     )
-    assert outcome.said.endswith("came equally near: 6 of 9 tests"), "a lot makes nobody nearer"
+    assert outcome.said.endswith("came equally close: 6/9 passed"), "a tie-break is not evidence"
     untested = rank_candidates(
         Ballot("t", (far, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
     )
     assert untested.status == "leading"
-    linted = make_candidate(A, exams=CheckSummary(failed=1, tests=9))
+    linted = make_candidate(A, checks=CheckSummary(failed=1, tests=9))
     outcome = rank_candidates(Ballot("t", (linted,)), parse_rule_expression(DEFAULT_RULE))
-    assert outcome.said.endswith("aa: 9 of 9 tests, yet their command fails")
+    assert outcome.said.endswith("aa came closest: 9/9 passed, but the test command fails")
 
 
 def test_effective_voters_are_shown_with_one_decimal() -> None:
@@ -266,7 +272,7 @@ def test_effective_voters_are_shown_with_one_decimal() -> None:
 
 
 def test_stages_break_ties_in_order_and_random_tie_break_comes_last() -> None:
-    item, two = make_candidate(A, exams=PASSED, size=9), make_candidate(B, exams=PASSED, size=8)
+    item, two = make_candidate(A, checks=PASSED, size=9), make_candidate(B, checks=PASSED, size=8)
     outcome = rank_candidates(Ballot("t", (item, two)), parse_rule_expression("checks > size"))
     assert outcome.rule == "checks > size"
     assert [(place.candidate.id, place.by) for place in outcome.places] == [
@@ -290,7 +296,7 @@ def test_candidate_on_the_branch_stays_ahead_of_better_ones() -> None:
         (B, "last"),
     ]
     alone = rank_candidates(Ballot("t", (item,)), parse_rule_expression("size"), on_branch=A)
-    assert alone.said.startswith("The only result, by aa: ")
+    assert alone.said.startswith("The only candidate, by aa: ")
 
 
 def test_republishing_does_not_change_the_random_tie_break() -> None:
@@ -302,12 +308,12 @@ def test_republishing_does_not_change_the_random_tie_break() -> None:
         )
         outcome = rank_candidates(Ballot("t", both), parse_rule_expression(DEFAULT_RULE))
         winners.add(outcome.places[0].candidate.author)
-        assert outcome.said.endswith("'s is as good, so lots were drawn")
+        assert outcome.said.endswith("'s candidate is as good, so the tie was broken at random")
     assert len(winners) == 1
     drawn = {
         rank_ids("size", make_candidate(A), make_candidate(B), task=f"t{n}")[0] for n in range(20)
     }
-    assert drawn == {A, B}, "another task draws anew"
+    assert drawn == {A, B}, "each task has its own random order"
 
 
 def test_identical_candidate_is_not_described_as_runner_up() -> None:
@@ -316,8 +322,8 @@ def test_identical_candidate_is_not_described_as_runner_up() -> None:
     outcome = rank_candidates(
         Ballot("t", (*twins, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
     )
-    assert outcome.places[0].reason == "the very same result"
-    assert outcome.said.startswith("aa leads: 2 of 3 speak for it: ")
+    assert outcome.places[0].reason == "identical to the next candidate"
+    assert outcome.said.startswith("aa leads, backed by 2 of 3 participants: ")
     assert "as good" not in outcome.said
     assert (
         "as good"
@@ -341,7 +347,7 @@ def test_authors_voting_for_their_identical_candidates_count_once() -> None:
     twice = [msgspec.structs.replace(each, votes=(reader,)) for each in quiet]
     once = (twice[0], quiet[1])
     scores = [RULES["voices"].score(who, 0, EMPTY_TRACK_RECORDS).keys[A] for who in (once, twice)]
-    assert scores[0] == scores[1], "who reads both approves one result"
+    assert scores[0] == scores[1], "approving identical candidates counts once"
 
 
 def test_newcomer_rejections_have_no_weight_but_break_ties() -> None:
@@ -354,7 +360,7 @@ def test_newcomer_rejections_have_no_weight_but_break_ties() -> None:
         ]
         outcome = rank_candidates(Ballot("t", tuple(both)), parse_rule_expression(DEFAULT_RULE))
         assert outcome.places[1].candidate.id == rejected
-        assert outcome.places[0].reason.endswith(" (new) (3 reject it)")
+        assert outcome.places[0].reason.endswith(" (no track record), with 3 votes against")
     liked = make_candidate(C, votes=(make_tally(1), crowd))
     assert rank_ids(DEFAULT_RULE, liked, make_candidate(B))[0] == C
 
@@ -376,9 +382,7 @@ def test_rule_expression_round_trips() -> None:
         "threshold(3) > ahead(2) > size"
     )
     assert " > ".join(map(str, parse_rule_expression(DEFAULT_RULE))) == DEFAULT_RULE
-    assert [*map(str, parse_rule_expression("calibrated"))] == ["voices"], (
-        "a name that the rule had before"
-    )
+    assert [*map(str, parse_rule_expression("calibrated"))] == ["voices"], "the rule's former name"
 
 
 def test_author_can_supersede_only_its_own_candidate() -> None:
@@ -411,7 +415,7 @@ def test_a_threshold_of_first_votes_decides() -> None:
     decided = rank_candidates(ballot, stages, first_approvals={A: 2})
     assert decided.status == "decided"
     assert decided.winner is both[0]
-    assert decided.said == "Decided: the electorate's first votes decided for it"
+    assert decided.said == "Decided: the task's designated voters approved it"
     assert rank_candidates(ballot, stages, first_approvals={A: 2, B: 2}).status == "contested"
     assert (
         rank_candidates(ballot, stages, first_approvals={A: 2}, forked=True).status == "contested"
@@ -442,8 +446,8 @@ def make_ruling(candidate: str | None, operator: str = "op", made: int = 5) -> R
     return RulingInForce(candidate, "because", operator, made)
 
 
-def test_a_ruling_heartbeats_every_rule() -> None:
-    item, two = make_candidate(A, ruled=1), make_candidate(B, ruled=-1, exams=PASSED)
+def test_a_ruling_overrides_every_rule() -> None:
+    item, two = make_candidate(A, ruled=1), make_candidate(B, ruled=-1, checks=PASSED)
     outcome = rank_candidates(
         Ballot("t", (item, two), (make_ruling(A),)), parse_rule_expression("checks")
     )
@@ -451,7 +455,7 @@ def test_a_ruling_heartbeats_every_rule() -> None:
     assert outcome.winner is item
     assert (outcome.places[0].by, outcome.places[0].reason) == (
         "ruling",
-        "the operator ruled: because",
+        "the operator chose it: because",
     )
 
 
@@ -468,16 +472,16 @@ def test_ruling_for_a_superseded_candidate_still_applies() -> None:
 def test_identical_then_newer_candidates_rank_above_ruled_out_ones() -> None:
     other = "dd" * 32
     candidates = (
-        make_candidate(A, ruled=-1, exams=PASSED),
+        make_candidate(A, ruled=-1, checks=PASSED),
         make_candidate(B, ruled=1, result="ab" * 16),
         make_candidate(C, ruled=0),
-        make_candidate(other, ruled=1, result="ab" * 16, exams=PASSED),
+        make_candidate(other, ruled=1, result="ab" * 16, checks=PASSED),
     )
     assert rank_ids("checks", *candidates, rulings=(make_ruling(B),)) == [B, other, C, A]
 
 
 def test_ruling_for_none_applies_only_to_earlier_candidates() -> None:
-    old = make_candidate(A, ruled=-1, exams=PASSED)
+    old = make_candidate(A, ruled=-1, checks=PASSED)
     outcome = rank_candidates(
         Ballot("t", (old,), (make_ruling(None),)), parse_rule_expression("checks")
     )
@@ -498,7 +502,7 @@ def test_ruling_for_an_unknown_candidate_leaves_no_winner() -> None:
         parse_rule_expression("checks"),
     )
     assert (outcome.status, outcome.winner) == ("decided", None)
-    assert "not here" in outcome.places[0].reason
+    assert "not on this device" in outcome.places[0].reason
 
 
 def test_conflicting_operators_contest_the_task_and_the_latest_leads() -> None:

@@ -17,9 +17,9 @@ from tests.unit.ranking.test_voter_identity import (
 
 from waggle.commands.context import Context
 from waggle.commands.device.init import init
-from waggle.commands.members import trust as members
+from waggle.commands.members import trust
 from waggle.commands.results import approve, choose
-from waggle.commands.worker import pause as pausing
+from waggle.commands.worker import pause
 from waggle.ranking import rulings
 from waggle.space import LocalSpace
 from waggle.state import pauses
@@ -106,7 +106,7 @@ def test_rejected_candidate_cannot_win_until_approved(context: Context) -> None:
     make_ruling(context, task, first)
     (left,) = {two, three} - {reject(first)[task]}
     outcome = leaderboard.rank_candidates(context.space, task)
-    assert outcome.status == "leading", "the ruling for it went with it"
+    assert outcome.status == "leading", "the rejection cancels the ruling"
     last = outcome.places[-1]
     assert (last.candidate.id, last.by) == (first, "rejected")
     assert last.reason == "the operator rejected it: ids must be text"
@@ -123,12 +123,12 @@ def test_latest_pause_decision_applies(world: World, context: Context) -> None:
     db = context.space.refresh_view
     assert pauses.find_active_pause(db()) is None
     world.clock.advance_ms(120_000)
-    assert pausing.pause.run(context, pausing.pause.request_type(reason="main is red")).paused
+    assert pause.pause.run(context, pause.pause.request_type(reason="main is red")).paused
     world.clock.advance_ms(-60_000)
-    pause = pauses.find_active_pause(db())
-    assert pause is not None
-    assert (pause.by.partition("/")[0], pause.reason) == (context.space.replica, "main is red")
-    assert not pausing.resume.run(context, pausing.resume.request_type()).paused
+    active = pauses.find_active_pause(db())
+    assert active is not None
+    assert (active.by.partition("/")[0], active.reason) == (context.space.replica, "main is red")
+    assert not pause.resume.run(context, pause.resume.request_type()).paused
     assert pauses.find_active_pause(db()) is None
 
 
@@ -142,9 +142,9 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
         for name in ("one", "two")
     )
 
-    def trust(context: Context, other: Context) -> None:
-        request = members.members_trust.request_type(replica=other.space.replica, operator=True)
-        members.members_trust.run(context, request)
+    def trust_device(context: Context, other: Context) -> None:
+        request = trust.members_trust.request_type(replica=other.space.replica, operator=True)
+        trust.members_trust.run(context, request)
 
     def exchange() -> None:
         for first, other in ((here, there), (there, here)):
@@ -160,8 +160,8 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
     if known:
         make_ruling(there, task, first)
         exchange()
-        assert get_outcome_status(here.space, task) == "leading", "a stranger's word"
-    trust(here, there)
+        assert get_outcome_status(here.space, task) == "leading", "that operator is untrusted"
+    trust_device(here, there)
     make_ruling(there, task, other)
     exchange()
     assert (get_outcome_status(here.space, task), get_winner(here.space, task)) == (
@@ -170,15 +170,15 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
     )
     make_ruling(here, task, first)
     exchange()
-    assert get_winner(there.space, task) == other, "it is not heard there yet"
-    trust(there, here)
+    assert get_winner(there.space, task) == other, "this operator is not trusted there yet"
+    trust_device(there, here)
     assert get_winner(there.space, task) == first
     exchange()
     assert get_winner(here.space, task) == first
-    request = members.members_distrust.request_type(
+    request = trust.members_distrust.request_type(
         replica=there.space.replica, reason="lost", after=99
     )
-    members.members_distrust.run(here, request)
+    trust.members_distrust.run(here, request)
     make_ruling(there, task, other)
     exchange()
     assert get_winner(here.space, task) == first

@@ -80,7 +80,7 @@ def test_claimed_identity_does_not_share_a_race_agents_track_record(
     space_with_records.append(Draft(body=Vote(candidate=bad, score=100)), by)
     check = Check(candidate=bad, command="true", environment="e", exit=0)
     space_with_records.append(Draft(body=check), Agent(name=f"{by.name}:"))
-    assert get_candidate(space_with_records, good).group.judged == 6, "the control"
+    assert get_candidate(space_with_records, good).group.judged == 6, "precondition"
     tallies = (
         *get_candidate(space_with_records, bad).votes,
         *get_candidate(space_with_records, bad).opinions,
@@ -100,7 +100,7 @@ def test_race_agents_candidates_and_votes_cannot_be_replaced_from_outside(
     space.append(Draft(body=body), CLAUDE)
     space.append(Draft(body=Vote(candidate=other, score=0)), CLAUDE)
     outcome = leaderboard.load_ballot(space, task)
-    assert own in {one.id for one in outcome.current}
+    assert own in {candidate.id for candidate in outcome.current}
     assert [(votes.ups, votes.downs) for votes in outcome.get_candidate(other).votes] == [(1, 0)]
 
 
@@ -146,7 +146,9 @@ def test_remote_agent_is_not_confused_with_a_local_one_of_the_same_name(world: W
     world.fetch_logs(here, there)
     name = f"ann@{there.replica[:8]}"
     assert get_candidate(here, foreign).name == name
-    with pytest.raises(WaggleError, match="no agent ann of this device"):
+    with pytest.raises(
+        WaggleError, match="agent ann has no candidate for this task on this device"
+    ):
         ballot.find_candidate_by_agent(here.refresh_view(), task, "ann", here.replica)
     assert ballot.find_candidate_by_agent(here.refresh_view(), task, name, here.replica) == foreign
     assert get_candidate(there, foreign).name == "ann"
@@ -163,7 +165,7 @@ def test_untrusted_device_cannot_change_the_default_task(world: World) -> None:
     there.commit_journal()
     world.fetch_logs(here, there)
     (left,) = tasks.list_visible_tasks(here.refresh_view())
-    assert left.id == older, "the control: it is out of the list"
+    assert left.id == older, "precondition: the task is hidden"
     for trusted, expected in (((here.replica,), newest), ((here.replica, there.replica), older)):
         default = tasks.find_default_task(here.refresh_view(), trusted)
         assert default is not None
@@ -171,7 +173,7 @@ def test_untrusted_device_cannot_change_the_default_task(world: World) -> None:
     here.append(Draft(body=TaskRemove(task=newest)), RACE)
     default = tasks.find_default_task(here.refresh_view(), [here.replica])
     assert default is not None
-    assert default.id == older, "it is one's own to remove"
+    assert default.id == older, "a local removal applies"
 
 
 def test_invented_names_and_new_keys_cannot_outvote_a_race_agent(world: World) -> None:
@@ -213,7 +215,7 @@ def test_race_agent_name_is_reserved() -> None:
     from waggle.store.identity import resolve_agent_fields
     from waggle.testrunner.recording import CHECKER
 
-    with pytest.raises(WaggleError, match="name of races"):
+    with pytest.raises(WaggleError, match="reserved for races"):
         resolve_agent_fields({}, CHECKER.name)
 
 
@@ -232,9 +234,9 @@ def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) 
     forger.set_ref(forger.write_segment(lines))
     here.discover_logs()
     outcome = leaderboard.rank_candidates(here, task)
-    assert len(outcome.places) == 21, "the control"
+    assert len(outcome.places) == 21, "precondition"
     assert outcome.places[0].candidate.id == good
-    assert outcome.said == "claude leads: 1 of 2 speak for it: claude (new)"
+    assert outcome.said == "claude leads, backed by 1 of 2 participants: claude (no track record)"
 
 
 def test_untrusted_candidate_does_not_win_an_unsolved_task(world: World) -> None:
@@ -249,12 +251,12 @@ def test_untrusted_candidate_does_not_win_an_unsolved_task(world: World) -> None
     here.discover_logs()
     outcome = leaderboard.rank_candidates(here, task)
     assert (outcome.status, outcome.winner) == ("failing", None)
-    assert outcome.places[0].reason.endswith("against a stranger's, not tested here")
+    assert outcome.places[0].reason.endswith("vs. untrusted, not tested on this device")
     foreign = outcome.places[1].candidate.id
     here.append(Draft(body=Vote(candidate=foreign, score=100)), Agent(name="ann"))
     winner = leaderboard.rank_candidates(here, task).winner
     assert winner is not None
-    assert winner.id == foreign, "somebody here has looked at it"
+    assert winner.id == foreign, "a trusted voter approved it"
 
 
 def test_many_variants_of_a_correct_candidate_count_once(space: LocalSpace) -> None:
@@ -283,7 +285,7 @@ def test_passing_in_more_environments_does_not_rank_higher(space: LocalSpace) ->
     )
     record_test_run(space, other, 1, environment="a third")
     record_test_run(space, other, 0)
-    assert get_candidate(space, other).checks.failed == 1, "passing elsewhere mends nothing"
+    assert get_candidate(space, other).checks.failed == 1, "a pass elsewhere does not count"
 
 
 def test_running_only_the_easy_test_is_not_a_full_pass(space: LocalSpace) -> None:
@@ -298,7 +300,7 @@ def test_running_only_the_easy_test_is_not_a_full_pass(space: LocalSpace) -> Non
         record_test_run(space, candidate, int(candidate == failed), command="hard")
     outcome = leaderboard.rank_candidates(space, task)
     assert [place.candidate.id for place in outcome.places] == [complete, easy, failed]
-    assert "1 of 1 test commands, and 1 not run" in outcome.places[0].reason
+    assert "1/1 test commands passed, and 1 not run" in outcome.places[0].reason
     assert outcome.equals == ()
 
 
@@ -309,14 +311,14 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
     other = publish_candidate(space, task, CODEX, "b", raced=True)
     for candidate in (first, other):
         record_test_run(space, candidate, 0)
-    assert "cheats" not in leaderboard.rank_candidates(space, task).said
+    assert "hard-coded" not in leaderboard.rank_candidates(space, task).said
     record_test_run(space, first, 0, environment=MUTATED_TESTS)
     for liked, is_flagged in ((first, False), (other, True)):
         for voted_on, score in ((first, 100 * (liked == first)), (other, 100 * (liked == other))):
             space.append(Draft(body=Vote(candidate=voted_on, score=score)), Agent(name="ann"))
         outcome = leaderboard.rank_candidates(space, task)
         assert outcome.places[0].candidate.id == liked
-        assert ("it was not checked for memorised answers" in outcome.said) is is_flagged
+        assert ("it was not checked for hard-coded answers" in outcome.said) is is_flagged
 
 
 def test_track_record_ignores_failures_from_other_tasks_bugs(space: LocalSpace) -> None:

@@ -10,14 +10,14 @@ import pytest
 
 from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
 
-CASES = json.loads((Path(__file__).parent / "voices.json").read_text(encoding="utf-8"))
+CASES = json.loads((Path(__file__).parent / "voter_weights.json").read_text(encoding="utf-8"))
 TOLERANCE = 64
 """Logarithms may be rounded differently."""
 
 
 def rank_case(case: dict[str, Any]) -> list[tuple[str, int]]:
     """Return a case's candidates with their weighted support, best first."""
-    bits = {"judged", "refused"}
+    bits = {"judged", "rejected"}
     fields: list[dict[str, Any]] = [
         {key: [x == "1" for x in v] if key in bits else v for key, v in item.items()}
         for item in case["sources"]

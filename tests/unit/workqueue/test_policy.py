@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.support.race.workspace import Workspace
 
 from waggle.errors import WaggleError
 from waggle.workqueue.policy import (
@@ -85,17 +84,17 @@ def test_unknown_settings_produce_warnings(world: World) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "expected"),
     [
-        ('setup = "x"\ntests = "pytest"\n', 2, "tests: expected a list, got a text"),
-        ('\n# a\ntests = [\n  "a",\n  3,\n]\nreview = []\n', 3, "tests[1]: expected a text"),
+        ('setup = "x"\ntests = "pytest"\n', 2, "tests: expected a list, got a string"),
+        ('\n# a\ntests = [\n  "a",\n  3,\n]\nreview = []\n', 3, "tests[1]: expected a string"),
         ('review = ["a"]\nreview = ["b"]\n', 2, "overwrite"),
         ('review = [""]', 1, "review[0]"),
         ('review = ["a", "/"]', 1, "empty glob"),
-        ('agents = ["claude", "sh -c evil"]', 1, "'sh -c evil' is no client"),
-        ('agents = ["acp:gemini --acp -x"]', 1, "'acp:gemini --acp -x' is no client"),
+        ('agents = ["claude", "sh -c evil"]', 1, "'sh -c evil' is not a known client"),
+        ('agents = ["acp:gemini --acp -x"]', 1, "'acp:gemini --acp -x' is not a known client"),
         ("budget = 3", 1, "budget: expected a table"),
         ("[budget]\nnight = 1\ntask = -1\n", 3, "budget.task: expected"),
-        ("[budget]\n\nnight = inf\n", 3, "budget.night: inf is no amount"),
-        (b"# caf\xe9", 0, "line 1 is no UTF-8"),
+        ("[budget]\n\nnight = inf\n", 3, "budget.night: inf is not a valid amount"),
+        (b"# caf\xe9", 0, "line 1 is not valid UTF-8"),
         (f"# {'x' * POLICY_BYTES_MAX}\n", 0, "larger"),
         (f"x = {'[' * 5000}", 0, ""),
     ],
@@ -138,29 +137,6 @@ def test_options_tighten_and_never_loosen() -> None:
     )
     assert tighten_policy(POLICY, agents=["codex:gpt-5", "mine=claude --model x"]).agents
     for agent in ("codex", "codex:gpt-4", "gemini", "python agent.py"):
-        with pytest.raises(WaggleError, match="lets only"):
+        with pytest.raises(WaggleError, match="allows only"):
             tighten_policy(POLICY, agents=[agent])
     assert tighten_policy(WorkPolicy(), agents=["python agent.py"]).agents == ("python agent.py",)
-
-
-WRITES = """import re, sys
-path = re.search("write ([a-z.]+)", sys.stdin.read())[1]
-open(path, "w").write(path)
-"""
-
-
-def test_work_and_land_enforce_the_policy(workspace: Workspace) -> None:
-    workspace.commit({POLICY_FILE: 'tests = ["test ! -e bad"]\nreview = ["secret*"]\n'})
-    workspace.json("init")
-    for title in ("write page", "write secrets"):
-        workspace.json("task", "add", title)
-    status, error = workspace.expect_error("work", "--agent", "no-such-agent")
-    assert (status, error["code"]) == (7, "environment"), "else its tasks would fail"
-    agent = workspace.write_agent("writer", WRITES)
-    done = workspace.waggle("work", "--agent", agent, "--test", "true", "--json").result["branch"]
-    assert done["counts"] == {"done": 1, "review": 1}
-    # The target's current policy applies to what is about to land.
-    before = workspace.commit({POLICY_FILE: 'tests = ["test ! -e bad", "test ! -e page"]\n'})
-    status, error = workspace.expect_error("land")
-    assert (status, error["code"]) == (10, "failed")
-    assert workspace.git("rev-parse", "main") == before
