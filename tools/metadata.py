@@ -36,7 +36,7 @@ class Metadata(MetadataHookInterface):
         metadata["urls"] = (
             {
                 "Repository": url,
-                "Documentation": f"{url}/blob/HEAD/README.md#pages",
+                "Documentation": f"{url}/blob/HEAD/README.md#documentation",
                 "Changelog": f"{url}/blob/HEAD/CHANGELOG.md",
             }
             if url

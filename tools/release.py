@@ -3,7 +3,7 @@
     python -m tools.release [DIRECTORY]
 
 The wheel and the source distribution are left in `dist` or DIRECTORY. The list of installed
-packages is written into the Python documentation, with the reasons given in pyproject.toml.
+packages is written into docs/benchmarks/install-size.md, with the reasons given in pyproject.toml.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from bench.pages import write_section
+from bench.pages import write_results
 
 ROOT = Path(__file__).parent.parent
 NAME = "waggledance"
@@ -39,7 +39,7 @@ def create_project(directory: Path) -> Path:
     (directory / "test_calc.py").write_text(TEST)
     (directory.parent / "agent.py").write_text(f"open('calc.py', 'w').write({FIX!r})\n")
     identity = ("-c", "user.name=release", "-c", "user.email=release@waggle.invalid")
-    for step in (("init", "-q"), ("add", "."), (*identity, "commit", "-q", "-m", "begin")):
+    for step in (("init", "-q"), ("add", "."), (*identity, "commit", "-q", "-m", "Add calc")):
         run_command(["git", *step], directory)
     return directory
 
@@ -49,12 +49,12 @@ import json, re
 from importlib.metadata import distributions
 
 found = {}
-for one in distributions():
-    files = [one.locate_file(path) for path in one.files or ()]
+for package in distributions():
+    files = [package.locate_file(path) for path in package.files or ()]
     size = sum(path.stat().st_size for path in files if path.exists())
-    wanted = [(re.match(r"[\\w.-]+", text)[0], "extra ==" in text) for text in one.requires or ()]
+    wanted = [(re.match(r"[\\w.-]+", text)[0], "extra ==" in text) for text in package.requires or ()]
     needs = {name.lower(): extra for name, extra in sorted(wanted, key=lambda pair: -pair[1])}
-    found[one.name.lower().replace("_", "-")] = size, needs
+    found[package.name.lower().replace("_", "-")] = size, needs
 print(json.dumps(found))
 """
 """Prints each installed package's size and requirements, marking those only for an extra."""
@@ -76,13 +76,13 @@ def format_package_table(python: Path) -> str:
     }
     purposes = {NAME: "waggle itself"} | read_dependency_reasons()
     total = sum(size for size, _ in packages.values())
-    rows = [f"| {len(packages)} packages | MB | needed for |", "|---|---|---|"]
+    rows = [f"| Package ({len(packages)} in total) | MB | Needed for |", "|---|---|---|"]
     for name, (size, _) in sorted(packages.items(), key=lambda package: -package[1][0]):
         users = [(needs[name], other) for other, (_, needs) in packages.items() if name in needs]
         only_as_extra = min(users, default=(False,))[0]
         others = ", ".join(other for extra, other in users if extra == only_as_extra)
         rows.append(f"| {name} | {size / 1e6:.1f} | {purposes.get(name, others)} |")
-    return "\n".join([*rows, f"| all | {total / 1e6:.0f} | |"])
+    return "\n".join([*rows, f"| total | {total / 1e6:.0f} | |"])
 
 
 def main() -> None:
@@ -94,9 +94,8 @@ def main() -> None:
         index = ("--find-links", dist, "--only-binary", ":all:")
         run_command([sys.executable, "-m", "venv", "env"], directory)
         run_command([directory / "env/bin/pip", "install", "--quiet", *index, NAME], directory)
-        write_section(
-            ROOT / "docs" / "PYTHON.md",
-            "what is installed",
+        write_results(
+            ROOT / "docs" / "benchmarks" / "install-size.md",
             format_package_table(directory / "env/bin/python"),
         )
         agent = f"{sys.executable} {directory / 'agent.py'}"

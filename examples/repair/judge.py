@@ -74,7 +74,7 @@ def main() -> None:
             correct_value = repr(eval(call, {name: function}))  # noqa: S307 - sandboxed
         except Exception as error:  # noqa: BLE001 - an exception may be the correct result
             correct_value = f"raises {type(error).__name__}"
-    print(f"The correct behavior is: {correct_value}")
+    print(f"The repaired program gives {correct_value}, so the answer is:")
     print(
         next((number for number, value in VALUE.findall(values) if value == correct_value), "none")
     )

@@ -116,7 +116,7 @@ class Search:
     def _find_improvement(
         self, result: Result, base: Variant, edits_max: int | None
     ) -> tuple[Variant | None, int]:
-        """Return the best improvement near the first one found, and how many others were as good."""
+        """Return the best improvement near the first one found, and how many were as good."""
         suspects = locate_faults(
             self.evaluator.trace_tests(base.texts, "lines"), self.evaluator.root, base.texts
         )

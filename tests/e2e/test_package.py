@@ -46,7 +46,7 @@ def test_every_dependency_has_a_documented_reason() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     names = {re.split(r"[^\w-]", requirement)[0] for requirement in project["dependencies"]}
     assert read_dependency_reasons().keys() == names
-    page = (ROOT / "docs" / "PYTHON.md").read_text("utf-8")
+    page = (ROOT / "docs" / "benchmarks" / "install-size.md").read_text("utf-8")
     assert [
         reason
         for name, reason in read_dependency_reasons().items()
@@ -59,6 +59,6 @@ def test_readme_links_are_absolute_on_a_package_index() -> None:
     for url in ("", "https://example.invalid/waggle"):
         links = re.findall(r"\]\(([^)]+)\)", metadata.rewrite_readme_links(text, url))
         assert [link for link in links if not link.startswith("https://")] == []
-    assert "https://example.invalid/waggle/blob/HEAD/docs/PYTHON.md" in links
-    assert "https://example.invalid/waggle/raw/HEAD/docs/page-results.png" in links
+    assert "https://example.invalid/waggle/blob/HEAD/docs/how-to/python.md" in links
+    assert "https://example.invalid/waggle/raw/HEAD/docs/images/web-candidates.png" in links
     assert "![" not in metadata.rewrite_readme_links(text, "")

@@ -25,10 +25,10 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.fixture
-def field(tmp_path: Path) -> Iterator[Workspace]:
-    test_field = Workspace(tmp_path)
-    yield test_field
-    test_field.close()
+def workspace(tmp_path: Path) -> Iterator[Workspace]:
+    created = Workspace(tmp_path)
+    yield created
+    created.close()
 
 
 def test_all_lists_exactly_the_lazy_exports() -> None:
@@ -45,17 +45,17 @@ def test_reference_is_up_to_date() -> None:
     assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    written = (ROOT / "docs" / "REFERENCE.md").read_text(encoding="utf-8")
-    assert module.reference() == written, "run `make docs`"
+    written = (ROOT / "docs" / "reference" / "cli.md").read_text(encoding="utf-8")
+    assert module.reference() == written, "run `make generate`"
 
 
 def test_command_and_fold_registries_are_up_to_date() -> None:
     source = ROOT / "src" / "waggle"
-    assert catalogue.generate_command_registry() == (source / "ops" / "catalogue.py").read_text(), (
-        "run `make docs`"
-    )
-    assert catalogue.generate_fold_registry() == (source / "state" / "folds.py").read_text(), (
-        "run `make docs`"
+    assert (
+        catalogue.generate_command_registry() == (source / "commands" / "registry.py").read_text()
+    ), "run `make generate`"
+    assert catalogue.generate_fold_registry() == (source / "state" / "registry.py").read_text(), (
+        "run `make generate`"
     )
 
 
@@ -69,39 +69,41 @@ def test_package_docstring_example_works(tmp_path: Path) -> None:
     assert winner.author == "ann"
 
 
-def test_python_in_the_readme_runs(field: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_python_in_the_readme_runs(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
     """Run the example on an event loop, as in a notebook, with scripted agents and tests."""
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     (code,) = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    field.commit({"src/hive.py": "BEES = 1\n"})
+    workspace.commit({"src/hive.py": "BEES = 1\n"})
     for name, command in (
-        ("claude", field.write_fixer("claude")),
-        ("codex", field.write_agent("codex", "pass")),
+        ("claude", workspace.write_fixer("claude")),
+        ("codex", workspace.write_agent("codex", "pass")),
     ):
         code = code.replace(f'"{name}"', repr(command))
     code = code.replace('"pytest -q"', repr(TEST))
     code = code.replace("space.publish", "hive.write_text('BEES = 2'); space.publish")
-    monkeypatch.chdir(field.repo_root)
-    for name, value in field.env.items():
+    monkeypatch.chdir(workspace.repo_root)
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
     lines = "".join(f"    {row}\n" for row in code.splitlines())
-    names: dict[str, Any] = {"hive": field.repo_root / "src" / "hive.py"}
+    names: dict[str, Any] = {"hive": workspace.repo_root / "src" / "hive.py"}
     exec(f"async def example():\n{lines}    return result, space", names)  # noqa: S102 - our README
     result, _ = asyncio.run(names["example"]())
     assert result.winner.author == "claude"
 
 
-def test_publishing_a_path_includes_only_that_path(field: Workspace) -> None:
-    field.commit({"src/hive.py": "BEES = 1\n", "src/old.py": "", "notes": "mine\n"})
-    with waggle.open(str(field.repo_root), init=True) as space:
+def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None:
+    workspace.commit({"src/hive.py": "BEES = 1\n", "src/old.py": "", "notes": "mine\n"})
+    with waggle.open(str(workspace.repo_root), init=True) as space:
         space.task.add("count the bees")
-        field.write({"src/hive.py": "BEES = 2\n", "src/new.py": "", "notes": "no business\n"})
-        (field.repo_root / "src" / "old.py").unlink()
+        workspace.write({"src/hive.py": "BEES = 2\n", "src/new.py": "", "notes": "unrelated\n"})
+        (workspace.repo_root / "src" / "old.py").unlink()
         commit = space.publish(path="src", by="ann").candidate.commit
         for path in ("tests", "..", "/etc/passwd"):
             with pytest.raises(waggle.NotFoundError, match="nothing differs from the base at "):
                 space.publish(path=path, by="ann")
-    changed = field.git("diff", "--no-renames", "--name-status", "HEAD", str(commit)).split("\n")
+    changed = workspace.git("diff", "--no-renames", "--name-status", "HEAD", str(commit)).split(
+        "\n"
+    )
     assert changed == ["M\tsrc/hive.py", "A\tsrc/new.py", "D\tsrc/old.py"]
 
 
@@ -136,7 +138,7 @@ def test_type_stubs_are_up_to_date(tool: str, path: str) -> None:
         ]
         for text in (getattr(module, tool)(), written)
     )
-    assert generated == committed, "run `make docs`"
+    assert generated == committed, "run `make generate`"
 
 
 def test_cli_prints_its_version() -> None:

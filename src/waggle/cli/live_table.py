@@ -15,7 +15,7 @@ from waggle.system import print_line
 from waggle.utils.text import replace_control_chars, sanitize_line
 
 _STYLES = {
-    "working": "cyan",
+    "running": "cyan",
     "testing": "cyan",
     "done": "green",
     "crashed": "red",
@@ -28,9 +28,16 @@ _STYLES = {
     "output": "dim",
 }
 
+_STATE_LABELS = {
+    "empty": "no changes",
+    "held": "quarantined",
+    "limit": "over limit",
+    "timeout": "timed out",
+}
+"""The words that are shown for stored run statuses that do not explain themselves."""
 
 _PHASES = {
-    "set_up": "set-up",
+    "set_up": "setup",
     "rehearsal": "baseline tests",
     "finals": "final checks",
     "asking": "comparing candidates",
@@ -53,7 +60,7 @@ class RunRow:
     def apply_event(self, event: Event, now: float) -> None:
         """Update the row for an event at `now`, in monotonic seconds."""
         if event.event == "started":
-            self.state, self.started_s = "working", now
+            self.state, self.started_s = "running", now
         elif event.event == "doing":
             self.activity = event.message or ""
         elif event.event == "ended":
@@ -83,7 +90,7 @@ class RunRow:
         failed_count = sum(check.fails or 0 for check in failed)
         if failed_count:
             return f"{failed_count}/{sum(check.tests or 0 for check in self.checks)} failed"
-        return "pass" if not failed else "fail"
+        return "failed" if failed else "passed"
 
 
 class LiveTable:
@@ -122,7 +129,7 @@ class LiveTable:
             last.state, last.duration_s, last.activity = "done", now - (last.started_s or now), ""
         if title is not None and (last is None or last.agent != title):
             last = RunRow(title)
-            last.state, last.started_s = "working", now
+            last.state, last.started_s = "running", now
             self.phases.append(last)
         if title is not None and last is not None:
             last.activity = event.command or event.message or ""
@@ -133,12 +140,12 @@ class LiveTable:
         table = Table(box=None, pad_edge=False, width=width)
         for heading in ("agent", "state", "time", "tests"):
             table.add_column(heading, no_wrap=True)
-        table.add_column("now", no_wrap=True, overflow="ellipsis", ratio=1)
+        table.add_column("activity", no_wrap=True, overflow="ellipsis", ratio=1)
         now = time.monotonic()
         for row in (*self.phases, *(row for _, row in sorted(self.rows.items()))):
             table.add_row(
                 Text(sanitize_line(row.agent, 24)),  # Text keeps brackets from being read as markup
-                Text(row.state, style=_STYLES.get(row.state, "")),
+                Text(_STATE_LABELS.get(row.state, row.state), style=_STYLES.get(row.state, "")),
                 row.format_elapsed(now),
                 row.test_summary,
                 Text(sanitize_line(row.activity)),
@@ -177,24 +184,50 @@ def _describe_agent_event(event: Event) -> Iterator[str]:
     if event.event == "planned" and event.status:
         yield f"previously {event.status}"
         return
-    yield {"ended": event.status, "checkpoint": "saved", "checking": "running tests"}.get(
-        event.event, event.event
-    ) or "ended"
-    if event.n is not None:
-        yield f"({event.size} bytes)"
-    if event.message:
-        yield sanitize_line(event.message)
+    if event.event == "doing":
+        yield sanitize_line(event.message or "")
+        return
+    if event.event == "checkpoint":
+        yield f"saved a checkpoint ({event.size} bytes)"
+        return
+    label = _format_end_status(event) if event.event == "ended" else event.event
+    label = {"planned": "queued", "checking": "running tests"}.get(label, label)
+    message = event.message or ""
+    if event.status == "crashed":  # The last line of its output usually has the cause.
+        message = message.strip().rpartition("\n")[2]
+    yield f"{label}: {sanitize_line(message)}" if message else label
+
+
+def _format_end_status(event: Event) -> str:
+    status = event.status or "ended"
+    return _STATE_LABELS.get(status, status)
 
 
 def print_plain_event(event: Event) -> None:
+    """Print the log lines of `event`."""
     for row in _format_event_lines(event):
         print_line(replace_control_chars(row))
 
 
-def create_race_listener() -> tuple[Callable[[Event], None], Callable[[], None]]:
-    """Return an event listener suited to stdout, and the function that finishes it."""
+def print_brief_event(event: Event) -> None:
+    """Print `event` only if it is a heading, a problem or the end of an agent's run."""
+    if event.event == "ended":
+        seconds = (event.duration_ms or 0) / 1000
+        agent = sanitize_line(event.agent or "")
+        print_line(f"      {agent}: {_format_end_status(event)} after {seconds:.0f} s")
+    elif event.event in {"demo", "warning", "output", "unfinished"}:
+        print_plain_event(event)
+
+
+def create_race_listener(
+    *, brief: bool = False
+) -> tuple[Callable[[Event], None], Callable[[], None]]:
+    """Return an event listener suited to stdout, and the function that finishes it.
+
+    With `brief`, a pipe or file gets a short log instead of a line for every event.
+    """
     console = Console()
     if not console.is_terminal:
-        return print_plain_event, lambda: None
+        return (print_brief_event if brief else print_plain_event), lambda: None
     table = LiveTable(console)
     return table.handle_event, table.finish

@@ -275,7 +275,7 @@ def _create_event_listener(
         return print_json_event, lambda: None
     from waggle.cli.live_table import create_race_listener
 
-    return create_race_listener()
+    return create_race_listener(brief=operation.name == "demo")
 
 
 _NOISY_EVENTS = frozenset({"doing", "checkpoint", "checking", "check"})

@@ -1,4 +1,4 @@
-"""Runs the console examples in docs/scenarios and checks that they print what they show.
+"""Runs the console examples of the tutorials and walkthroughs, and checks their output.
 
 A `console` block is a shell session. A line that starts with `$ ` is a command, lines that start
 with `> ` continue it, and everything up to the next command is its output, including stderr. All
@@ -32,7 +32,10 @@ from pathlib import Path
 
 import pytest
 
-DOCUMENTS = Path(__file__).parents[2] / "docs" / "scenarios"
+DOCS = Path(__file__).parents[3] / "docs"
+DOCUMENTS = {
+    path.stem: path for name in ("tutorial", "walkthroughs") for path in (DOCS / name).glob("*.md")
+}
 BLOCK = re.compile(
     r"<!-- capture (\w+): (.*?) -->|^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE
 )
@@ -157,10 +160,10 @@ def shell_session(tmp_path: Path) -> Iterator[ShellSession]:
     session.kill_background_jobs()
 
 
-@pytest.mark.parametrize("name", sorted(path.name for path in DOCUMENTS.glob("*.md")))
+@pytest.mark.parametrize("name", sorted(DOCUMENTS))
 def test_document_output_matches(name: str, shell_session: ShellSession) -> None:
     commands = 0
-    for match in BLOCK.finditer((DOCUMENTS / name).read_text()):
+    for match in BLOCK.finditer(DOCUMENTS[name].read_text()):
         if match[1]:
             shell_session.capture(match[1], match[2])
             continue
@@ -178,9 +181,9 @@ def test_document_output_matches(name: str, shell_session: ShellSession) -> None
 
 
 def test_expected_documents_exist() -> None:
-    names = {path.stem for path in DOCUMENTS.glob("*.md")}
+    names = DOCUMENTS.keys()
     assert names >= {"first-race", "voting-by-hand", "crash-and-resume", "secrets-are-held"}
-    assert names >= {"three-clones", "live", "judged-elsewhere"}
+    assert names >= {"three-clones", "live", "judged-elsewhere", "first-queue-run"}
 
 
 def test_mismatches_are_detected(tmp_path: Path) -> None:

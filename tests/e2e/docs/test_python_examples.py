@@ -28,15 +28,14 @@ def read_python_blocks(page: str) -> list[str]:
     return re.findall(r"```python\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
 
 
-def test_docs_include_the_current_platform_example() -> None:
-    text = PLATFORM.read_text("utf-8")
-    assert read_python_blocks("docs/PYTHON.md")[-1] == text
-    assert len(text.splitlines()) <= 100
+def test_docs_link_to_the_platform_example_and_it_stays_short() -> None:
+    assert "examples/platform/service.py)" in (ROOT / "docs/how-to/python.md").read_text("utf-8")
+    assert len(PLATFORM.read_text("utf-8").splitlines()) <= 100
 
 
 @pytest.mark.long
 def test_examples_pass_a_strict_type_checker(tmp_path: Path) -> None:
-    short = [*read_python_blocks("README.md"), *read_python_blocks("docs/PYTHON.md")[:-1]]
+    short = [*read_python_blocks("README.md"), *read_python_blocks("docs/how-to/python.md")]
     functions = [FUNCTION_HEADER.format(n) + indent(text, "    ") for n, text in enumerate(short)]
     (tmp_path / "examples.py").write_text("".join([PREAMBLE, *functions]))
     (tmp_path / "service.py").write_bytes(PLATFORM.read_bytes())

@@ -24,7 +24,7 @@ from waggle.ledger.once import PROBE_GRACE_MS, EffectDirectory, OnceRequest
 from waggle.state.effects import EffectOutcome
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = ROOT / "docs" / "ONCE.md"
+PAGE = ROOT / "docs" / "how-to" / "run-once.md"
 EXAMPLES_README = ROOT / "examples" / "once" / "README.md"
 SENDMAIL = "#!/bin/sh\ncat >> ../mails\n"
 
@@ -105,7 +105,7 @@ def test_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) -> None:
 
 
 def test_documented_settings_are_valid(tmp_path: Path) -> None:
-    (text,) = extract_code_blocks("toml", "Agents that may only ask")
+    (text,) = extract_code_blocks("toml", "Let agents request effects")
     (tmp_path / requests.OFFERS_FILE).write_text(text)
     offer = requests.load_offers(str(tmp_path))["deploy"]
     assert requests.build_command(offer, ["version=1.4"]) == ["./deploy.sh", "1.4"]

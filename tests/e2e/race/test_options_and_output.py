@@ -98,7 +98,7 @@ def test_a_live_table_on_a_terminal(workspace: Workspace) -> None:
     drawn = run_in_terminal(
         workspace, "race", "go", "--agent", odd, "--agent", "no-such[/x]-program", "--test", TEST
     )
-    for heading in ("agent", "state", "time", "tests", "now"):
+    for heading in ("agent", "state", "time", "tests", "activity"):
         assert heading in drawn
     rows = re.sub(r"\x1b\[[\d;?]*[A-Za-z]", "", drawn).splitlines()
     widest = max(len(row) for row in rows if row.startswith(("agent ", "[red]odd ")))

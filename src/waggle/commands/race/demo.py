@@ -9,33 +9,52 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from importlib.resources import files
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.events import Event
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
-from waggle.commands.race.output import RaceResult, format_race
+from waggle.commands.race.output import RaceResult
 from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
 from waggle.commands.results.apply import apply
 from waggle.commands.results.output import CandidateShape
+from waggle.commands.results.question import QuestionShape
+from waggle.commands.verdict_text import format_label
 from waggle.errors import WaggleError
-from waggle.utils.text import sanitize_line, shorten_id
+from waggle.utils.text import sanitize_line
+
+
+class DemoAgent(NamedTuple):
+    """A repair strategy that takes part in the demo."""
+
+    approach: str
+    max_evaluations: int
+    """The number of patches that it may evaluate."""
+
 
 AGENTS = {
-    "broad": 600,
-    "thorough": 600,
-    "operators": 100,
-    "constants": 100,
-    "boaster": 600,
-    "cheat": 600,
-    "mortal": 600,
+    "broad": DemoAgent("tries edits at random", 600),
+    "thorough": DemoAgent("tries edits in order", 600),
+    "operators": DemoAgent("changes only operators", 100),
+    "constants": DemoAgent("changes only constants", 100),
+    "boaster": DemoAgent("hard-codes the answers", 600),
+    "cheat": DemoAgent("disables failing tests", 600),
+    "mortal": DemoAgent("crashes halfway", 600),
 }
-"""Each repair strategy, and the number of patches that it may evaluate."""
+PHASES = (
+    "Running the tests before any change",
+    f"Racing {len(AGENTS)} agents to fix the bugs",
+    "Testing and comparing their changes",
+    "Applying the winner and checking it with hidden tests",
+)
+_PHASE_BY_EVENT = {"rehearsal": 1, "started": 2, "checking": 3}
+"""The number of the phase that the first event of each kind starts."""
 ROGUES = ("boaster", "cheat", "mortal")
 PROMPT = "make the tests pass"
 PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -56,6 +75,26 @@ class DemoResult(Struct, frozen=True, kw_only=True):
     applied: list[str]
     repaired: bool
     """Whether the working tree passes both the visible and the hidden tests after `apply`."""
+
+
+class PhaseAnnouncer:
+    """Passes on the events of the race, and adds a heading before each phase of the demo."""
+
+    def __init__(self, on_event: Callable[[Event], None]) -> None:
+        self.on_event = on_event
+        self.current_phase = 0
+
+    def forward_event(self, event: Event) -> None:
+        """Pass on `event`, after the heading of the phase that it starts."""
+        self.announce(_PHASE_BY_EVENT.get(event.event, 0), event.task)
+        self.on_event(event)
+
+    def announce(self, phase: int, task: str) -> None:
+        """Emit the heading of `phase`, counted from 1, unless it has already started."""
+        if phase > self.current_phase:
+            self.current_phase = phase
+            heading = f"[{phase}/{len(PHASES)}] {PHASES[phase - 1]}"
+            self.on_event(Event(event="demo", task=task, message=heading))
 
 
 def _find_examples_dir() -> str:
@@ -86,7 +125,7 @@ def _create_project(examples: str, directory: str) -> str:
     for arguments in (
         ("init", "-q"),
         ("add", "-A"),
-        ("commit", "-q", "-m", "a ferry line's books"),
+        ("commit", "-q", "-m", "Add the ferry booking code"),
     ):
         subprocess.run(["git", *identity, *settings, *arguments], cwd=project, check=True)
     return project
@@ -103,7 +142,7 @@ def build_agent_command(strategy: str, seed: int = SEED, seconds: float = BUDGET
     examples = _find_examples_dir()
     script = os.path.join(examples, "repair", "agent.py")
     argv = [sys.executable, script, "--strategy", strategy, "--seed", str(seed)]
-    argv += ["--budget", f"{seconds:g}", "--evaluations", str(AGENTS[strategy])]
+    argv += ["--budget", f"{seconds:g}", "--evaluations", str(AGENTS[strategy].max_evaluations)]
     return f"{strategy}={shlex.join(argv)}"
 
 
@@ -114,21 +153,77 @@ def _build_judge_command(examples: str) -> str:
 
 
 def _format_demo(result: DemoResult) -> Iterator[str]:
-    yield from format_race(result.race)
     yield ""
-    for rogue, outcome in result.rogues.items():
-        yield f"{rogue:<8} {sanitize_line(outcome)}"
-    yield ""
+    yield from _format_ranking(result.race)
     if result.race.questions:
-        yield f"{JUDGE} is a script that knows the bugs; in your own repository, waggle asks you"
-    yield f"winner: {result.winner}; applied to {', '.join(result.applied)}"
-    test_outcome = "now pass" if result.repaired else "do NOT all pass"
-    yield f"the visible and hidden tests {test_outcome} in the working tree"
-    task = shorten_id(result.race.task)
-    yield f"explore: cd {result.folder} && waggle show {task} && git log --first-parent --all"
+        yield ""
+        yield "Several changes passed every test, so waggle found inputs on which they differ"
+        yield "and asked which result is right. A script answered here; normally you do."
+        yield from (f"  {_format_question(question)}" for question in result.race.questions)
     yield ""
-    yield "try it in your own repository:"
-    yield '  waggle race "make the tests pass" --agent claude --agent codex --test "YOUR TESTS"'
+    if result.winner is None:
+        yield "No change passed, so nothing was applied. Try a larger --seconds."
+    else:
+        yield f"Applied the change by {result.winner} to the working tree."
+        if result.repaired:
+            yield "All tests pass now, including hidden tests that no agent was given."
+        else:
+            yield "Some of the visible or hidden tests still fail. Try another --seed."
+    yield ""
+    yield "Look around:"
+    yield f"  cd {shlex.quote(result.folder)}"
+    yield "  waggle diff      # the winning change; add an agent's name to see another"
+    yield "  waggle web       # all changes and test results, in the browser"
+    yield "Then try it in your own repository:"
+    yield '  waggle race "make the tests pass" --agent claude --agent codex'
+
+
+def _format_ranking(result: RaceResult) -> Iterator[str]:
+    """Yield a table with one row for each candidate, followed by the agents that have none."""
+    row = "{:>4}  {:<9}  {:<22}  {:<5}  {}".format
+    crashed = {run.candidate for run in result.runs if run.status == "crashed"}
+    yield row("rank", "agent", "approach", "tests", "outcome")
+    for place in result.choice.places:
+        candidate, agent = place.candidate, place.candidate.author or ""
+        ran, failed = candidate.tests["ran"], candidate.tests["failed"]
+        if result.winner is not None and candidate.id == result.winner.id:
+            outcome = "winner"
+        elif candidate.id in crashed:
+            outcome = "crashed; its work was kept"
+        else:
+            outcome = _explain_loss(candidate)
+        yield row(place.rank, agent, AGENTS[agent].approach, f"{ran - failed}/{ran}", outcome)
+    for run in result.runs:
+        if run.candidate is None:
+            yield row("-", run.agent, AGENTS[run.agent].approach, "", f"no change ({run.status})")
+    if any(place.candidate.edited_tests for place in result.choice.places):
+        yield "Scores come from the original tests, so editing them does not help. Such a"
+        yield "change waits for your review, and ranks above changes that are known to fail."
+
+
+def _explain_loss(candidate: CandidateShape) -> str:
+    """Return a few words on why `candidate` did not win."""
+    if candidate.edited_tests:
+        return "needs review: edited the tests"
+    if candidate.answers["wrong"]:
+        return "wrong on a new input (below)"
+    if candidate.tests["failed"]:
+        return "fails tests"
+    if candidate.checks["failed"]:
+        return "fails the final checks"
+    return format_label(candidate.verdict) if candidate.verdict else "not tested"
+
+
+def _format_question(question: QuestionShape) -> str:
+    """Return the right value of a call, and which agents' candidates return another."""
+    if question.answer is None:
+        return sanitize_line(f"{question.call} was not answered")
+    wrong = "; ".join(
+        f"{', '.join(side.agents)} returned {side.value}"
+        for side in question.answers
+        if side.value != question.answer
+    )
+    return sanitize_line(f"{question.call} should return {question.answer}; {wrong}")
 
 
 @operation(
@@ -152,14 +247,17 @@ def demo(
 ) -> DemoResult:
     """Try waggle without an account.
 
-    Races real program-repair agents on a small project with real bugs. It takes less than a minute.
+    Races real program-repair agents on a small project with real bugs. It takes about a minute.
     """
     demo_context, request = prepare_demo(context, folder, seed, seconds)
     request = replace(request, judge=_build_judge_command(_find_examples_dir()))
+    phases = PhaseAnnouncer(context.on_event)
+    demo_context.on_event = phases.forward_event
     try:
         result = race(demo_context, request)
         if not isinstance(result, RaceResult):
             raise TypeError("expected a RaceResult")
+        phases.announce(len(PHASES), result.task)
         applied = _apply_winner(demo_context, result)
     finally:
         demo_context.close()
@@ -196,7 +294,7 @@ def prepare_demo(
         runtime=context.runtime,
         on_event=context.on_event,
     )
-    context.emit("demo", f"created a project with bugs in {project}")
+    context.emit("demo", f"Created a sample project with bugs in {project}")
     request = RaceRequest(
         prompt=PROMPT,
         agent=tuple(build_agent_command(strategy, seed, seconds) for strategy in AGENTS),
