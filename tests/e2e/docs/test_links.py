@@ -1,0 +1,93 @@
+"""Links in the Markdown files resolve, and paths that the docs and the source mention exist."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import unquote
+
+from markdown_it import MarkdownIt
+
+ROOT = Path(__file__).resolve().parents[3]
+PACKAGE = ROOT / "src" / "waggle"
+PAGES = sorted(
+    [
+        *ROOT.glob("*.md"),
+        *(page for name in ("docs", "examples") for page in (ROOT / name).rglob("*.md")),
+    ]
+)
+SOURCES = sorted(
+    path for suffix in ("py", "pyi", "md", "html", "json") for path in PACKAGE.rglob(f"*.{suffix}")
+)
+DOCS_PATH = re.compile(r"(?<![\w./-])docs/[\w./-]+\.(?:md|png|svg)\b")
+MODULE_PATH = re.compile(r"(?<![\w./-])(?:src/)?waggle/([\w/]+\.pyi?)\b")
+PARSER = MarkdownIt("commonmark").enable("table")
+
+
+def list_link_targets(text: str) -> Iterator[str]:
+    """Yield the target of every link and image outside code."""
+    for block in PARSER.parse(text):
+        for token in block.children or ():
+            if target := token.attrs.get("href") or token.attrs.get("src"):
+                yield unquote(str(target))
+
+
+def list_anchors(text: str) -> Iterator[str]:
+    """Yield the anchor that GitHub gives each heading."""
+    tokens, seen = PARSER.parse(text), Counter[str]()
+    for index, token in enumerate(tokens):
+        if token.type == "heading_open":
+            title = "".join(child.content for child in tokens[index + 1].children or ())
+            anchor = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+            yield f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor
+            seen[anchor] += 1
+
+
+def find_broken_links(page: Path) -> Iterator[str]:
+    """Yield the relative links of `page` whose file or heading does not exist."""
+    for target in list_link_targets(page.read_text("utf-8")):
+        if re.match(r"[a-z]+:", target):
+            continue
+        name, _, anchor = target.partition("#")
+        path = page.parent / name if name else page
+        if not path.exists() or (anchor and anchor not in list_anchors(path.read_text("utf-8"))):
+            yield target
+
+
+def find_missing_paths(text: str) -> list[str]:
+    """Return the documentation and module paths in `text` that do not exist."""
+    return [
+        *(path for path in DOCS_PATH.findall(text) if not (ROOT / path).exists()),
+        *(path for path in MODULE_PATH.findall(text) if not (PACKAGE / path).exists()),
+    ]
+
+
+def test_relative_links_and_anchors_resolve() -> None:
+    assert ROOT / "docs" / "README.md" in PAGES
+    assert not [
+        f"{page.relative_to(ROOT)}: {target}"
+        for page in PAGES
+        for target in find_broken_links(page)
+    ]
+
+
+def test_mentioned_paths_exist() -> None:
+    assert not [
+        f"{file.relative_to(ROOT)}: {path}"
+        for file in (*PAGES, *SOURCES)
+        if file.name != "CHANGELOG.md"  # It describes earlier versions.
+        for path in find_missing_paths(file.read_text("utf-8"))
+    ]
+
+
+def test_broken_links_and_missing_paths_are_detected(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text(
+        "# Use `waggle up`, twice\n\n"
+        "[a](#use-waggle-up-twice) [b](page.md#gone) ![c](gone.png) `[d](code)` [e](https://x.y)\n"
+    )
+    assert list(find_broken_links(page)) == ["page.md#gone", "gone.png"]
+    text = "docs/README.md, docs/gone.md, src/waggle/errors.py and `waggle/gone.py`"
+    assert find_missing_paths(text) == ["docs/gone.md", "gone.py"]
