@@ -52,8 +52,10 @@ _KNOWN_FAILURES = (
     (
         r"[Nn]amespace|unshare failed|Unexpected capabilities",
         "this system or container does not let this user create namespaces",
-        "On a host, allow them with `sysctl kernel.unprivileged_userns_clone=1`. "
-        f"{_CONTAINER_HINT}",
+        (
+            "On a host, allow them with `sysctl kernel.unprivileged_userns_clone=1`. "
+            f"{_CONTAINER_HINT}"
+        ),
     ),
 )
 """For each known failure: a pattern for bubblewrap's error, the cause, and the fix."""
@@ -141,7 +143,7 @@ def _find_working_sandbox(
 def _probe_sandbox(
     sandbox: BubblewrapSandbox, runs_dir: str, environ: Mapping[str, str]
 ) -> str | None:
-    """Start a sandbox with all the features of a real one. Return its error, or None if it works."""
+    """Start a sandbox with every feature in use. Return its error, or None if it works."""
     os.makedirs(runs_dir, exist_ok=True)
     directory = tempfile.mkdtemp(prefix="probe-", dir=runs_dir)
     try:
@@ -169,7 +171,7 @@ def _probe_sandbox(
 
 def _explain_failure(error_output: str) -> tuple[str, str]:
     """Return the cause of a failure, including bubblewrap's own message, and how to fix it."""
-    last_line = error_output.splitlines()[-1] if error_output else "nothing"
+    last_line = error_output.splitlines()[-1] if error_output else "no output"
     for pattern, cause, next_step in _KNOWN_FAILURES:
         if re.search(pattern, error_output):
             return f"{cause} ({last_line})", next_step

@@ -22,8 +22,7 @@ from typing import Literal
 from msgspec import structs
 
 from waggle.git.locate import Repository
-from waggle.sandbox import host_tools, landlock, mounts, symlinks
-from waggle.sandbox import ports as carrier
+from waggle.sandbox import host_tools, landlock, mounts, ports, symlinks
 from waggle.sandbox.base import (
     BROKER_VARIABLE,
     ProgramStart,
@@ -222,9 +221,9 @@ class BubblewrapSandbox:
 
     def _build_port_forwarder_argv(self, side: Literal["outside", "inside"]) -> tuple[str, ...]:
         """Return the command that forwards the ports that tests may reach, if there are any."""
-        program = carrier.__file__ if side == "outside" else f"{SANDBOX_RUNTIME_DIR}/ports.py"
-        ports = ",".join(str(port) for port in self.access.ports)
-        return (*_PYTHON, program, ports, side) if ports else ()
+        program = ports.__file__ if side == "outside" else f"{SANDBOX_RUNTIME_DIR}/ports.py"
+        port_list = ",".join(str(port) for port in self.access.ports)
+        return (*_PYTHON, program, port_list, side) if port_list else ()
 
     def _mount_home(self, table: MountTable, tree: Worktree) -> None:
         """Mount the run's home directory, with the caches and settings of the user's tools."""
@@ -290,7 +289,7 @@ class BubblewrapSandbox:
         table.add_mount(
             f"{SANDBOX_RUNTIME_DIR}/bin/waggle", Mount(option="--symlink", source=command)
         )
-        for program in (landlock.__file__, carrier.__file__):
+        for program in (landlock.__file__, ports.__file__):
             mount_point = f"{SANDBOX_RUNTIME_DIR}/{os.path.basename(program)}"
             table.add_mount(mount_point, Mount(option="--ro-bind", source=program, is_dir=False))
 
@@ -392,7 +391,7 @@ def _build_socket_scope_argv() -> tuple[str, ...]:
 
 
 def _snapshot_loose_objects(path: str, race_dir: str) -> str:
-    """Return a directory with the loose objects that existed when the race's first agent started."""
+    """Return a directory of the loose objects that existed when the race's first agent started."""
     snapshot_dir = os.path.join(race_dir, "objects")
     if not os.path.exists(snapshot_dir):
         temp_dir = tempfile.mkdtemp(prefix="objects-", dir=race_dir)

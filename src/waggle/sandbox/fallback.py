@@ -33,7 +33,7 @@ from waggle.worktree.run_dirs import Worktree
 
 
 class CopyingSandbox:
-    """Runs one race's programs in copies. Kind "open" is the user's choice and is never confined."""
+    """Runs one race's programs in copies. Kind "open" is the user's choice and is unconfined."""
 
     def __init__(
         self,
@@ -134,7 +134,7 @@ class CopyingSandbox:
         return [tree.tree, tree.home, tree.tmp, tree.overlay_dir, *caches, *self.access.writable]
 
     def _list_home_paths(self) -> list[str]:
-        """Return the tools, settings and caches in the user's home directory that a run may need."""
+        """Return the tools, settings and caches in the user's home that a run may need."""
         caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
         paths = [
             *host_tools.find_tool_paths(self.home, self.environ, ()),
@@ -203,7 +203,7 @@ def _replace_paths(text: str, path_map: Mapping[str, str]) -> str:
 
 
 def _replace_paths_in_files(directory: str, path_map: Mapping[str, str]) -> None:
-    """Replace paths in all text files and symlinks under `directory`, which may be a single file."""
+    """Replace paths in text files and symlinks under `directory`, which may be a single file."""
     for path in _find_files_mentioning(directory, list(path_map)):
         os.chmod(path, os.stat(path).st_mode | stat.S_IWUSR)
         with open(path, "r+", encoding="utf-8", errors="surrogateescape", newline="") as file:

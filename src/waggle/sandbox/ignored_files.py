@@ -127,7 +127,7 @@ def _walk_changed_files(root: str, path: str, user_root: str, since_ns: int) -> 
 
 
 def _was_written_since(path: str, since_ns: int) -> bool:
-    """Return whether `path` was written after `since_ns` and is not a build artifact or whiteout."""
+    """Return whether `path` was written after `since_ns` and is no build artifact or whiteout."""
     is_file = os.path.isfile(path) or os.path.islink(path)
     return (
         is_file and not path.endswith(ARTIFACT_SUFFIXES) and os.lstat(path).st_ctime_ns > since_ns

@@ -113,7 +113,7 @@ class MountTable:
             self.add_mount(real, mount)
 
     def add_symlink_chain(self, path: str) -> None:
-        """Recreate the symlinks that `path` passes through, and the directories before each `..`."""
+        """Recreate the symlinks along `path`, and the directories before each `..`."""
         current = "/"
         for name in path.strip("/").split("/"):
             if name == os.pardir:
@@ -150,7 +150,7 @@ class MountTable:
     def add_overlay(
         self, overlay: Overlay, mount_points: dict[str, str], *, remove_conflicts: bool = False
     ) -> None:
-        """Mount parts of `overlay`. `mount_points` maps each mount point to a path in the overlay."""
+        """Mount parts of `overlay`. `mount_points` maps each mount point to a path inside it."""
         if not overlay.lower_dirs:
             return
         self._overlays.append(overlay)
@@ -191,7 +191,7 @@ class MountTable:
         return [arg for overlay in self._overlays for arg in overlay.prepare_mount_args()]
 
     def _clear_mount_point(self, mount_point: str, mount: Mount) -> bool:
-        """Return whether no file left by an agent blocks a mount, removing it if that is allowed."""
+        """Return whether no file left by an agent blocks a mount, removing it if allowed."""
         parent = (
             self._find_enclosing_mount(os.path.dirname(mount_point)) if mount_point != "/" else None
         )
@@ -322,7 +322,7 @@ def list_provisionable_paths(repository: Repository) -> list[str]:
 
 
 def _list_untracked(git: Git, *extra_args: str) -> list[str]:
-    """Return the untracked paths, or with `--ignored` the ignored ones. Directories are collapsed."""
+    """Return the untracked paths, or with `--ignored` the ignored ones, collapsing directories."""
     args = ("ls-files", "--others", "--exclude-standard", "--directory", "--no-empty-directory")
     rows = git.run(*args, "-z", *extra_args).split(b"\0")
     paths = (os.fsdecode(row).rstrip("/") for row in rows if row)

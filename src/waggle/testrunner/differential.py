@@ -18,8 +18,15 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
 from waggle.testrunner import checkout, recording, runner
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems import calls as calls_
-from waggle.testrunner.ecosystems.calls import NO_VALUE, Language, Sources, TestCall
+from waggle.testrunner.ecosystems.calls import (
+    NO_VALUE,
+    Language,
+    ProbeOutput,
+    Sources,
+    TestCall,
+    parse_call,
+    parse_probe_output,
+)
 from waggle.testrunner.runner import TestEnvironment
 from waggle.worktree import run_dirs
 from waggle.worktree.commits import SUBMODULE, list_file_changes, read_blobs
@@ -83,7 +90,7 @@ class CallComparison(Struct, frozen=True):
         }
 
     def drop_nondeterministic(
-        self, repeated: Iterable[int], second_run: Mapping[str, calls_.ProbeOutput]
+        self, repeated: Iterable[int], second_run: Mapping[str, ProbeOutput]
     ) -> CallComparison:
         """Return a copy without the values that changed in `second_run`, such as timestamps."""
         stable = {
@@ -131,8 +138,8 @@ async def compare_candidates(
     )
     slots = asyncio.Semaphore(os.cpu_count() or 1)
 
-    async def probe_all(numbered_calls: Mapping[int, TestCall]) -> dict[str, calls_.ProbeOutput]:
-        async def probe_one(candidate: str, commit: str) -> calls_.ProbeOutput:
+    async def probe_all(numbered_calls: Mapping[int, TestCall]) -> dict[str, ProbeOutput]:
+        async def probe_one(candidate: str, commit: str) -> ProbeOutput:
             async with slots:
                 probe_dir = f"{directory}-{candidate[:12]}"
                 return await probe_candidate(
@@ -220,7 +227,7 @@ async def probe_candidate(
     commands: Sequence[str],
     directory: str,
     logs: str,
-) -> calls_.ProbeOutput:
+) -> ProbeOutput:
     """Run `calls` on `commit` and return their values by call index."""
     worktree = await runner.check_out_commit(env, directory, commit)
     log = os.path.join(logs, f"{os.path.basename(directory)}.log")
@@ -239,7 +246,7 @@ async def probe_candidate(
             )
             values.update(output.values)
             started, error = started or output.started, error or output.error
-        return calls_.ProbeOutput(values, started and not error, error)
+        return ProbeOutput(values, started and not error, error)
     finally:
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
 
@@ -261,7 +268,7 @@ async def run_probe_program(
     language: Language,
     calls: Mapping[int, TestCall],
     commands: Sequence[str],
-) -> calls_.ProbeOutput:
+) -> ProbeOutput:
     """Rerun the probe until every call has a value, skipping calls that crash or do not compile."""
     clock = asyncio.get_running_loop().time
     deadline = clock() + PROBE_TIMEOUT_S
@@ -276,7 +283,7 @@ async def run_probe_program(
             break
         command = language.write_probe(checkout_dir, pending, marker, commands)
         output = await run(command, deadline - clock())
-        parsed = calls_.parse_probe_output(output, marker)
+        parsed = parse_probe_output(output, marker)
         if parsed.error:
             return parsed
         started |= parsed.started
@@ -294,7 +301,7 @@ async def run_probe_program(
                 break
             if unanswered is not None:
                 values[unanswered] = NO_VALUE
-    return calls_.ProbeOutput(values, started)
+    return ProbeOutput(values, started)
 
 
 # --- answered questions become tests -----------------------------------------------------------
@@ -310,7 +317,7 @@ async def probe_answered_questions(
         calls = {
             index: call
             for index, serialized in enumerate(unchecked)
-            if (call := calls_.parse_call(serialized))
+            if (call := parse_call(serialized))
         }
         if not calls:
             continue

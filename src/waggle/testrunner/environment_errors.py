@@ -19,7 +19,7 @@ from types import MappingProxyType
 
 from msgspec import structs
 
-from waggle.testrunner import output_parser as printed
+from waggle.testrunner import output_parser
 from waggle.testrunner.detect import find_any_test_file, find_test_command
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import (
@@ -134,7 +134,7 @@ def _check_no_tests_ran(run: _ParsedRun) -> Blocker | None:
         return None  # a command without a test runner is itself the test
     if parsed.unloaded:
         return _check_unloaded_files(run)
-    if printed.is_fixable_by_code(parsed.last_exception or parsed.text):
+    if output_parser.is_fixable_by_code(parsed.last_exception or parsed.text):
         message = f"no test can run yet: {parsed.error_line}"
         return Blocker(message=message, next_step=_AGENTS_FIX_HINT, is_fatal=False)
     return Blocker(message=f"no tests ran: {parsed.error_line}", next_step=_FIX_TESTS_HINT)
@@ -145,10 +145,12 @@ def _check_unloaded_files(run: _ParsedRun) -> Blocker | None:
     files = {
         item: reason
         for item, reason in run.parsed.unloaded.items()
-        if not printed.is_assertion_failure(reason)
+        if not output_parser.is_assertion_failure(reason)
     }
     unfixable = {
-        item: reason for item, reason in files.items() if not printed.is_fixable_by_code(reason)
+        item: reason
+        for item, reason in files.items()
+        if not output_parser.is_fixable_by_code(reason)
     }
     if not files:
         return None

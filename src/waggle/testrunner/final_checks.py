@@ -52,10 +52,10 @@ NEW_TEST_BYTES_MAX = 64 * 1024
 """Maximum size of such a file."""
 CROSS_TEST_TIMEOUT_S = 300.0
 """Time limit for running the other candidates' tests on one candidate."""
-_STANDALONE_TEST = re.compile(
-    rf"(?=(?:{'|'.join(ecosystem.standalone_test_pattern for ecosystem in ECOSYSTEMS if ecosystem.standalone_test_pattern)})$)"
-    r"(.*?)((?:_test)?\.[^/]*)"
+_STANDALONE_PATTERNS = "|".join(
+    filter(None, (ecosystem.standalone_test_pattern for ecosystem in ECOSYSTEMS))
 )
+_STANDALONE_TEST = re.compile(rf"(?=(?:{_STANDALONE_PATTERNS})$)(.*?)((?:_test)?\.[^/]*)")
 """Matches test files that fail independently. A compile error would fail all the others too."""
 NO_MUTATION_REASON = "no test has an expected value that could be mutated"
 
@@ -188,7 +188,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         key = f"race/{self.task.id[:16]}/{environment}/{ranked.id[:16]}/{command}"
         self.space.append(Draft(body=body, key=key), CHECKER)
 
-    # --- --- mutated tests --------------------------------------------------------------------- -
+    # --- mutated tests --------------------------------------------------------------------- ------
 
     async def _check_leaders_for_cheating(self) -> list[CaughtCheater]:
         caught: list[CaughtCheater] = []
@@ -276,7 +276,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             if other.result == ranked.result and self._needs_check(other, environment)
         ]
 
-    # --- --- cross-testing --------------------------------------------------------------------- -
+    # --- cross-testing --------------------------------------------------------------------- ------
 
     async def _cross_test_tied_candidates(self) -> tuple[bool, list[BroughtTest]]:
         """Run the tied candidates' new tests on all of them.

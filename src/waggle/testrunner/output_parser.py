@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import cached_property
 from types import MappingProxyType
 
 from msgspec import Struct
@@ -58,8 +59,11 @@ _EXCEPTION = re.compile(
 )
 
 
-class TestOutput(Struct, frozen=True, kw_only=True):
-    """What is known about one run of a test command."""
+class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
+    """What is known about one run of a test command.
+
+    Properties that scan the output are cached, because it can be large and they use each other.
+    """
 
     command: str
     text: str
@@ -74,12 +78,12 @@ class TestOutput(Struct, frozen=True, kw_only=True):
         """The test files that failed to load, with the reason for each."""
         return self.results.unloaded if self.results else _EMPTY
 
-    @property
+    @cached_property
     def has_working_tests(self) -> bool:
         """Whether any test passed or failed an assertion."""
-        return self.has_run_tests is not False and _shows_working_tests(self.text)
+        return self.has_run_tests is not False and self._shows_working_tests
 
-    @property
+    @cached_property
     def has_run_tests(self) -> bool | None:
         """Whether any test ran, or None if that is unknown."""
         outcomes = self.results.outcomes if self.results else {}
@@ -88,9 +92,9 @@ class TestOutput(Struct, frozen=True, kw_only=True):
                 outcome != "skipped" and name not in self.unloaded
                 for name, outcome in outcomes.items()
             )
-        if self.reporter_started and not _PASSED.search(self.text):
+        if self.reporter_started and not self._shows_passed_tests:
             return False
-        return True if _shows_working_tests(self.text) or _FAILED.search(self.text) else None
+        return True if self._shows_working_tests or _FAILED.search(self.text) else None
 
     @property
     def all_skipped_count(self) -> int:
@@ -98,31 +102,31 @@ class TestOutput(Struct, frozen=True, kw_only=True):
         outcomes = self.results.outcomes if self.results else {}
         return len(outcomes) if set(outcomes.values()) == {"skipped"} else 0
 
-    @property
+    @cached_property
     def found_no_tests(self) -> bool:
         """Whether the runner found no test to run, and reported no other error."""
         if self.has_run_tests or self.all_skipped_count or self.unloaded:
             return False
         return bool(_NONE_RAN.search(self.text)) and not _ERROR_LINE.search(self.text)
 
-    @property
+    @cached_property
     def has_unloaded_files(self) -> bool:
         """Whether some test files failed to load."""
         return bool(self.unloaded or _UNLOADED.search(self.text))
 
-    @property
+    @cached_property
     def uses_test_runner(self) -> bool:
         """Whether the command used a runner that reports test cases."""
         is_reported = self.reporter_started or self.has_unloaded_files
         return bool(is_reported or _RUNNERS.search(self.command) or _NONE_RAN.search(self.text))
 
-    @property
+    @cached_property
     def last_exception(self) -> str:
         """The last exception in the output, or ""."""
         exceptions = _EXCEPTION.findall(self.text)
         return " ".join(exceptions[-1].split())[:LINE_CHARS_MAX] if exceptions else ""
 
-    @property
+    @cached_property
     def error_line(self) -> str:
         """The last line of the output that describes an error."""
         rows = [row.strip() for row in self.text.splitlines() if row.strip()]
@@ -133,12 +137,16 @@ class TestOutput(Struct, frozen=True, kw_only=True):
         )
         return self.last_exception or error_rows[-1][:LINE_CHARS_MAX]
 
+    @cached_property
+    def _shows_passed_tests(self) -> bool:
+        return _PASSED.search(self.text) is not None
 
-def _shows_working_tests(text: str) -> bool:
-    if _PASSED.search(text) or _ASSERTED.search(text):
-        return True
-    summary = parse_summary(text)
-    return summary is not None and summary.tests > summary.fails
+    @cached_property
+    def _shows_working_tests(self) -> bool:
+        if self._shows_passed_tests or _ASSERTED.search(self.text):
+            return True
+        summary = parse_summary(self.text)
+        return summary is not None and summary.tests > summary.fails
 
 
 def is_fixable_by_code(text: str) -> bool:

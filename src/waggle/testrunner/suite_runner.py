@@ -54,7 +54,7 @@ class SuiteRunner:
         timeout_s: float,
         reports: tuple[str, ...] = (),
     ) -> None:
-        """Check out trees under `directory`. `reports` are globs of reports that the tests write."""
+        """Check out trees under `directory`. `reports` are globs of the tests' own reports."""
         self.space = space
         self.environments = environments
         self.commands = tuple(commands)

@@ -225,7 +225,7 @@ class _ApplyPlanner:
     def _check_out_files(
         self, name: str, commit: str, files: Sequence[FileChange]
     ) -> dict[str, str]:
-        """Check out `files` from `commit` into a temporary directory, and return their locations."""
+        """Check out `files` from `commit` into a temporary directory, and return their paths."""
         if not files:
             return {}
         directory = os.path.join(self.directory, name)
@@ -259,7 +259,7 @@ class _ApplyPlanner:
         )
 
     def _can_create(self, path: str, deleted: Collection[str]) -> bool:
-        """Return whether a new file can be created at `path` without overwriting the user's files."""
+        """Return whether a file can be created at `path` without overwriting the user's files."""
         for directory in iter_parent_dirs(path):
             full_path = os.path.join(self.repo_root, directory)
             if os.path.islink(full_path) or os.path.isfile(full_path):

@@ -392,7 +392,7 @@ class _ChangeHistory:
         return "Find the commits with `git log -p`, and undo each with `git revert COMMIT`."
 
     def _find_differing_files(self, old: str | None, new: str) -> set[str]:
-        """Return the record's files that differ between two commits; all if `old` is unavailable."""
+        """Return the record's files that differ between two commits; all if `old` is missing."""
         if old is None:
             return set(self.files)
         args = ("diff-tree", "-r", "-z", "--name-only", "--no-renames", old, new)

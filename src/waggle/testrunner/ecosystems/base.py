@@ -169,7 +169,7 @@ class BaseTree(Struct, frozen=True, kw_only=True):
 class Ecosystem:
     """A language and its tools."""
 
-    # --- --- files: what a candidate may change (path_classifier.py, checkout.py) ----------------
+    # --- files: what a candidate may change (path_classifier.py, checkout.py) ---------------------
 
     source_suffixes: tuple[str, ...] = ()
     """The suffixes of its source files."""
@@ -195,7 +195,7 @@ class Ecosystem:
     ) -> set[str] | None:
         """Return the modules that are installed in the environment where `commands` run."""
 
-    # --- --- commands: which files decide what is tested (script_deps.py) ------------------------
+    # --- commands: which files decide what is tested (script_deps.py) -----------------------------
 
     interpreters: tuple[str, ...] = ()
     """Patterns of programs that run a file."""
@@ -219,7 +219,7 @@ class Ecosystem:
     def extract_commands(self, path: str, text: str) -> str | None:
         """Return the commands in a manifest, or None if `path` is not one of its manifests."""
 
-    # --- --- how its tests are run (detect.py) ---------------------------------------------------
+    # --- how its tests are run (detect.py) --------------------------------------------------------
 
     markers: tuple[str, ...] = ()
     """Files that mark a directory as a project with its own tests."""
@@ -258,7 +258,7 @@ class Ecosystem:
         """Return `command`, adjusted so that it does not disable the reporters."""
         return command
 
-    # --- --- why tests cannot run here (environment_errors.py) -----------------------------------
+    # --- why tests cannot run here (environment_errors.py) ----------------------------------------
 
     output_patterns: OutputPatterns = OutputPatterns()
     error_patterns: tuple[ErrorPattern, ...] = ()
@@ -284,7 +284,7 @@ class Ecosystem:
     def exclude_test_files(self, command: str, files: Iterable[str]) -> str | None:
         """Return a variant of `command` that skips `files`, which fail to load."""
 
-    # --- --- test cases (reporting/) -------------------------------------------------------------
+    # --- test cases (reporting/) ------------------------------------------------------------------
 
     canary_error_texts: tuple[str, ...] = ()
     """What its compilers print when they reject the canary tests; may use {passes} and {around}."""
@@ -299,7 +299,7 @@ class Ecosystem:
     ) -> dict[str, str] | None:
         """Install canary tests and reporters, and return the environment variables they need."""
 
-    # --- --- expected values (mutated_tests.py) and differential testing (differential.py) -------
+    # --- expected values (mutated_tests.py) and differential testing (differential.py) ------------
 
     expected_value_finder: ExpectedValueFinder | None = None
     test_script_format: TestScriptFormat | None = None

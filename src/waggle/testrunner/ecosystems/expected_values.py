@@ -53,7 +53,7 @@ def _get_test_name(header: re.Match[bytes]) -> str:
 def _find_expected_values(
     header_pattern: re.Pattern[bytes], assertion_pattern: re.Pattern[bytes], data: bytes
 ) -> Iterator[ExpectedValue]:
-    """Yield one literal for each test, from a line at the body's indentation, outside any branch."""
+    """Yield one literal per test, from a line at the body's indentation, outside any branch."""
     for header in header_pattern.finditer(data):
         closing = re.compile(rb"^" + header[1] + rb"\}", re.MULTILINE).search(data, header.end())
         indentation = re.compile(rb"\n+([ \t]+)\S").match(data, header.end())

@@ -219,8 +219,10 @@ class _Java(Ecosystem):
     )
 
     def install_reporters(
-        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
-    ) -> dict[str, str]:  # noqa: ARG002 - common signature
+        self,
+        reporter_env: ReporterEnv,
+        environ: Mapping[str, str],  # noqa: ARG002 - common signature
+    ) -> dict[str, str]:
         """Add a class of canary tests next to one JUnit test in each module."""
         covered_modules = set()
         for path in sorted(reporter_env.files) if reporter_env.passing_canary else ():

@@ -22,7 +22,7 @@ _NON_SOURCE_DIRS = frozenset(
 
 
 class Project:
-    """A project's files. They are untrusted, so reads are bounded and broken files count as empty."""
+    """A project's files. They are untrusted: reads are bounded and broken files count as empty."""
 
     def __init__(self, root: str, environ: Mapping[str, str]) -> None:
         self.root = os.path.abspath(root)
@@ -82,7 +82,7 @@ class Project:
         return next((name for name in names if shutil.which(name, path=path)), None)
 
     def can_run(self, program: str) -> bool:
-        """Return whether `program` is installed. Assume that it is if the environment is unknown."""
+        """Return whether `program` is installed. Assume so if the environment is unknown."""
         return not self.environ or self.find_program(program) is not None
 
     def has_top_level_source(self, *suffixes: str) -> bool:

@@ -106,7 +106,7 @@ def preserve_reporters(command: str) -> str:
 
 def mentions_reporter(output: str) -> bool:
     """Return whether `output` names a reporter. If nothing was reported, it broke the run."""
-    return _PREFIX in output or "exam_pytest" in output
+    return _PREFIX in output or "waggle_pytest" in output
 
 
 def complains_about_canaries(reporter_env: ReporterEnv, output: str) -> bool:

@@ -94,8 +94,11 @@ def _find_calls(sources: Sources) -> list[TestCall]:
 
 
 def _write_probe(
-    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
-) -> str:  # noqa: ARG001 - common signature
+    checkout_dir: str,
+    calls: Mapping[int, TestCall],
+    marker: str,
+    commands: Sequence[str],  # noqa: ARG001 - common signature
+) -> str:
     location = next(iter(calls.values())).place
     directory = os.path.join(checkout_dir, location)
     rows = [

@@ -39,8 +39,11 @@ def _find_calls(sources: Sources) -> list[TestCall]:
 
 
 def _write_probe(
-    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
-) -> str:  # noqa: ARG001 - common signature
+    checkout_dir: str,
+    calls: Mapping[int, TestCall],
+    marker: str,
+    commands: Sequence[str],  # noqa: ARG001 - common signature
+) -> str:
     return (
         f"node {shlex.quote(PROBE_SCRIPT)} {write_calls_file(checkout_dir, calls, marker)} {marker}"
     )

@@ -228,13 +228,15 @@ class _Python(Ecosystem):
         reporter_env.install_wrapper(environ, wrapper, "python", "python3", "pytest")
         path, options = environ.get("PYTHONPATH"), environ.get("PYTEST_ADDOPTS", "")
         tox_override = environ.get("TOX_OVERRIDE")
-        pass_env = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
+        tox_override = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
         return {
             "EXAM_PYTHON": directory,
             "PYTHONPATH": f"{directory}{os.pathsep}{path}" if path else directory,
-            "PYTEST_ADDOPTS": f"-p exam_pytest --continue-on-collection-errors {options}".rstrip(),
+            "PYTEST_ADDOPTS": (
+                f"-p waggle_pytest --continue-on-collection-errors {options}".rstrip()
+            ),
             "PYTEST_CURRENT_TEST": "",  # waggle itself may be run by a test
-            "TOX_OVERRIDE": f"{tox_override};{pass_env}" if tox_override else pass_env,
+            "TOX_OVERRIDE": f"{tox_override};{tox_override}" if tox_override else tox_override,
         }
 
     expected_value_finder = EXPECTED_VALUE_FINDER

@@ -67,8 +67,11 @@ def _find_calls(sources: Sources) -> list[TestCall]:
 
 
 def _write_probe(
-    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
-) -> str:  # noqa: ARG001 - common signature
+    checkout_dir: str,
+    calls: Mapping[int, TestCall],
+    marker: str,
+    commands: Sequence[str],  # noqa: ARG001 - common signature
+) -> str:
     location = next(iter(calls.values())).place
     rows = [f'        ({index}, || format!("{{:?}}", {call})),' for index, call in calls.items()]
     text = _PROBE_TEMPLATE.format(calls="\n".join(rows), mark=marker, seconds=CALL_TIMEOUT_S)

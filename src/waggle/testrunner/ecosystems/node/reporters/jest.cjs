@@ -4,7 +4,7 @@ const path = require('path');
 const load = Module._load;
 
 function addReporterAndCanaries({globalConfig, configs, ...rest}) {
-  const canaries = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-controls.cjs')] : [];
+  const canaries = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-canaries.cjs')] : [];
   const names = `${process.env.EXAM_PASSES}|${process.env.EXAM_FAILS}`;
   const selected = globalConfig.testNamePattern;
   const reporters = globalConfig.reporters || [['default', {}]];

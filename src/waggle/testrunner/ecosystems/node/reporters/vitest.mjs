@@ -4,7 +4,7 @@ import path from 'node:path';
 import {fileURLToPath} from 'node:url';
 import report from './report.cjs';
 
-const canaries = path.join(path.dirname(fileURLToPath(import.meta.url)), 'vitest-controls.mjs');
+const canaries = path.join(path.dirname(fileURLToPath(import.meta.url)), 'vitest-canaries.mjs');
 const names = `${process.env.EXAM_PASSES}|${process.env.EXAM_FAILS}`;
 
 function recordTask(task, ancestors, file) {

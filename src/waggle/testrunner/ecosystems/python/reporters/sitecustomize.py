@@ -10,7 +10,7 @@ import sys
 def load_and_patch_runner(load, module):
     """Load unittest's runner module and patch it."""
     load(module)
-    from exam_unittest import patch_runner
+    from waggle_unittest import patch_runner
 
     patch_runner(module.TextTestRunner)
 

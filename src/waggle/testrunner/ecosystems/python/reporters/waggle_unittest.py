@@ -4,7 +4,7 @@ import os
 import re
 import unittest
 
-from exam_report import is_nested_run, mark_started, report_outcome
+from waggle_report import is_nested_run, mark_started, report_outcome
 
 _OUTCOME_BY_METHOD = {
     "addSuccess": "passed",

@@ -1,4 +1,4 @@
-"""A pytest plugin (`-p exam_pytest`) that reports each test's outcome and adds the canary tests.
+"""A pytest plugin (`-p waggle_pytest`) that reports each test's outcome and adds the canary tests.
 
 It runs in the project's environment, so it must work with any pytest on Python 3.6 or later, and
 must not import anything else.
@@ -9,7 +9,7 @@ import types
 import unittest
 
 import pytest
-from exam_report import is_nested_run, mark_started, report_outcome
+from waggle_report import is_nested_run, mark_started, report_outcome
 
 if os.environ.get("EXAM_REPORT") and not is_nested_run():
     mark_started()  # before any conftest.py is loaded, which may abort the run
@@ -138,4 +138,4 @@ def pytest_configure(config):
     """Register the reporter, except in a pytest session that a test has started."""
     if os.environ.get("EXAM_REPORT") and not is_nested_run():
         reporter = WorkerReporter() if hasattr(config, "workerinput") else Reporter()
-        config.pluginmanager.register(reporter, "exam-reporter")
+        config.pluginmanager.register(reporter, "waggle-reporter")
