@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 HERE = Path(__file__).resolve().parent
-EXAMPLES = HERE.parents[1] / "examples"
+EXAMPLES = HERE.parents[2] / "examples"
 AGENT = EXAMPLES / "repair" / "agent.py"
 HIDDEN = EXAMPLES / "bugs_hidden"
 PROGRAMS = HERE / "programs"
@@ -206,7 +205,7 @@ def test_agent_reports_missing_tests(tmp_path: Path) -> None:
     (project / "alone.py").write_text("x = 1\n")
     agent_run = AgentRun(project, "broad")
     assert agent_run.process.returncode == 2
-    assert "finds no tests" in agent_run.process.stderr
+    assert "found no tests" in agent_run.process.stderr
     assert AgentRun(project, "broad", "--tests", "make test").process.returncode == 2
 
 
@@ -241,9 +240,8 @@ def test_program_may_shadow_an_agent_module_and_use_crlf(tmp_path: Path, conftes
 def test_mutant_that_hangs_or_exhausts_memory_is_stopped(
     judge: evaluate.Evaluator, body: str
 ) -> None:
-    started = time.monotonic()
+    """A mutant that is not stopped makes this test exceed the test suite's timeout."""
     assert not judge.run({"count.py": f"def count(n):\n    {body}\n"}).passed
-    assert time.monotonic() - started < 10
     assert judge.run({"count.py": "def count(n):\n    return 3\n"}).passed
     assert (judge.root / "count.py").read_text() == "def count(n):\n    return n\n"
 
@@ -292,15 +290,15 @@ def test_an_edit_changes_its_spans_only_and_most_edits_compile(path: Path) -> No
 
 def test_demo_judge_answers_with_the_repaired_behavior(ferry: Path, tmp_path: Path) -> None:
     question = (
-        "For the call\n\n    split(500, 3)\n\nthey give\n\n"
+        "For the call\n\n    split(500, 3)\n\nthey return\n\n"
         "    1  [166, 166, 168]\n    2  [167, 167, 166]\n\nWhich one is right?"
     )
     script = [sys.executable, str(AGENT.parent / "judge.py")]
     completed = subprocess.run(
         script, cwd=ferry, input=question, capture_output=True, text=True, check=True
     )
-    assert completed.stdout.splitlines() == ["the repaired program gives [167, 167, 166]", "2"]
-    code = f"import judge, pathlib; judge.repaired(pathlib.Path({str(tmp_path)!r}))"
+    assert completed.stdout.splitlines() == ["The correct behavior is: [167, 167, 166]", "2"]
+    code = f"import judge, pathlib; judge.write_repaired_program(pathlib.Path({str(tmp_path)!r}))"
     environment = os.environ | {"PYTHONPATH": str(AGENT.parent)}
     subprocess.run([sys.executable, "-c", code], cwd=ferry, env=environment, check=True)
     argv = ["-m", "pytest", "-q", "-c", os.devnull, "--rootdir", str(HIDDEN), str(HIDDEN)]

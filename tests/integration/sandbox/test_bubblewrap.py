@@ -104,7 +104,10 @@ def test_secrets_are_hidden_unless_exposed(host: Host) -> None:
     assert host.run(f"{search}; env | grep {mark}").out == ""
     opened = host.run(search, run="two", readable=(str(host.home / ".aws"),))
     assert opened.out.split() == [str(host.home / ".aws/credentials")]
-    assert host.run("env | grep -c ^SOME_TOKEN", run="three", keys=("SOME_TOKEN",)).out == "1\n"
+    assert (
+        host.run("env | grep -c ^SOME_TOKEN", run="three", allowed_keys=("SOME_TOKEN",)).out
+        == "1\n"
+    )
 
 
 ESCAPE_ATTEMPTS = (
@@ -234,7 +237,9 @@ def test_named_files_are_read_only_and_not_captured(host: Host) -> None:
     host.write({"agent.sh": "echo outside\n"}, host.home)
     named = (str(host.repo_root / "agent.sh"), str(host.home / "agent.sh"))
     for _ in range(2):  # the second time is like a resumed race
-        outcome = host.run(f"sh {named[0]}; sh {named[1]}; echo x >> {named[1]}", shown=named)
+        outcome = host.run(
+            f"sh {named[0]}; sh {named[1]}; echo x >> {named[1]}", exposed_paths=named
+        )
         assert outcome.out == "inside\noutside\n", outcome
         assert outcome.tree == host.git("rev-parse", f"{host.base}^{{tree}}")
     assert (host.home / "agent.sh").read_text() == "echo outside\n"
@@ -243,11 +248,13 @@ def test_named_files_are_read_only_and_not_captured(host: Host) -> None:
 def test_command_line_arguments_cannot_expose_home_or_root(host: Host) -> None:
     host.write({"notes": "mine\n"}, host.home)
     shown = ("/", str(host.home), str(host.directory), str(host.repo_root), "/tmp")  # noqa: S108
-    assert host.run("ls ~; ls / | grep -c mnt; touch /tmp/x", shown=shown).out == "work\n0\n"
+    assert (
+        host.run("ls ~; ls / | grep -c mnt; touch /tmp/x", exposed_paths=shown).out == "work\n0\n"
+    )
 
 
 def test_a_command_line_may_name_its_standard_input(host: Host) -> None:
-    assert host.run("cat a.txt", shown=("/dev/stdin", "/proc/self/fd/0")).out == "one\n"
+    assert host.run("cat a.txt", exposed_paths=("/dev/stdin", "/proc/self/fd/0")).out == "one\n"
 
 
 def test_repository_that_is_the_home_directory_stays_hidden(host: Host) -> None:
@@ -324,7 +331,7 @@ def test_program_named_by_a_command_comes_with_its_installation(host: Host, comm
     assert outcome.out == "its own package\n", outcome
     if line.startswith("/"):
         argv = shlex.split(line)
-        assert host.run("", run="two", argv=argv, shown=argv[:1]).out == "its own package\n"
+        assert host.run("", run="two", argv=argv, exposed_paths=argv[:1]).out == "its own package\n"
 
 
 def test_linked_worktree_and_bare_repository_can_be_sandboxed(host: Host) -> None:

@@ -25,13 +25,13 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path, as_root=True)
 
 
-def break_bwrap(yard: Host, bwrap_error: str | None = None) -> None:
+def break_bwrap(host: Host, bwrap_error: str | None = None) -> None:
     """Make bubblewrap fail with `bwrap_error`, or be missing if that is None."""
-    tools = yard.directory / "tools"
+    tools = host.directory / "tools"
     tools.mkdir()
     for name in ("git", "sh", "cp", "grep", "cat", "ls", "unshare", "mount", "true", "touch"):
         (tools / name).symlink_to(shutil.which(name) or name)
-    yard.env["PATH"] = str(tools)
+    host.env["PATH"] = str(tools)
     if bwrap_error is not None:
         fake = tools / "bwrap"
         fake.write_text(f"#!/bin/sh\necho 'bwrap: {bwrap_error}' >&2\nexit 1\n")
@@ -45,8 +45,12 @@ def break_bwrap(yard: Host, bwrap_error: str | None = None) -> None:
         (None, "bubblewrap is not installed", "apt install bubblewrap"),
         ("setting up uid map: Permission denied", "AppArmor", "apparmor-profiles"),
         ("loopback: Failed RTM_NEWADDR: Operation not permitted", "AppArmor", "apparmor-profiles"),
-        ("Creating new namespace failed: Operation not permitted", "no namespaces", "--privileged"),
-        ("No permissions to create new namespace, likely", "no namespaces", "userns_clone=1"),
+        (
+            "Creating new namespace failed: Operation not permitted",
+            "create namespaces",
+            "--privileged",
+        ),
+        ("No permissions to create new namespace, likely", "create namespaces", "userns_clone=1"),
         ("Can't mount proc on /newroot/proc: Operation not permitted", "/proc", "systempaths"),
         ("Unknown option --unshare-ipc", "Unknown option --unshare-ipc", "bwrap --ro-bind"),
     ],
@@ -103,8 +107,8 @@ def test_landlock_confines_writes_to_the_run(host: Host) -> None:
     user_file, writable_dir = host.home / "mine", host.home / "opened"
     writable_dir.mkdir()
     script = (
-        f"echo x > {user_file}; echo x > {host.repo_root}/a.txt; echo x > {writable_dir}/x; echo "
-        "x > ~/own; echo x > a.txt; echo x > /dev/null && echo end"
+        f"echo x > {user_file}; echo x > {host.repo_root}/a.txt; echo x > {writable_dir}/x; "
+        "echo x > ~/own; echo x > a.txt; echo x > /dev/null && echo end"
     )
     outcome = host.run(script, writable=(str(writable_dir),))
     if not outcome.is_confined:
@@ -118,14 +122,16 @@ def test_landlock_confines_writes_to_the_run(host: Host) -> None:
 
 def test_disabled_sandbox_gives_agents_the_users_permissions(host: Host) -> None:
     host.env["SOME_TOKEN"] = "mine"  # noqa: S105
-    outcome = host.run("echo x > ~/own; echo $SOME_TOKEN; echo two > a.txt", wanted=False)
+    outcome = host.run("echo x > ~/own; echo $SOME_TOKEN; echo two > a.txt", sandboxed=False)
     assert (outcome.kind, outcome.out, outcome.is_confined) == ("open", "mine\n", False), outcome
-    assert "whatever you can" in outcome.isolation_message
+    assert "your full permissions" in outcome.isolation_message
     assert (host.home / "own").exists()
     assert (host.repo_root / "a.txt").read_text() == "one\n"
 
 
 def test_run_resumes_only_in_its_original_mode(host: Host) -> None:
-    host.run("true", wanted=False)
-    with pytest.raises(AssertionError, match="began without a box and cannot go on in one"):
+    host.run("true", sandboxed=False)
+    with pytest.raises(
+        AssertionError, match="started without a sandbox and cannot be resumed in one"
+    ):
         host.run("true")

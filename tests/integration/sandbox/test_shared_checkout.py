@@ -57,8 +57,8 @@ def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None: 
     mutate_tree(host.repo_root, rng)
     host.commit({"last.txt": "so that there is a change"})
     commit, host.base = host.base, base
-    alone = host.run(DESCRIBE_TREE, exam=commit, run="alone")
-    layered = host.run(DESCRIBE_TREE, exam=commit, run="over", shared=True)
+    alone = host.run(DESCRIBE_TREE, tested_commit=commit, run="alone")
+    layered = host.run(DESCRIBE_TREE, tested_commit=commit, run="over", layered=True)
     assert alone.status == layered.status == 0, layered
     assert layered.out == alone.out
 
@@ -72,7 +72,9 @@ def test_changes_by_a_test_run_stay_private(host: Host) -> None:  # noqa: F811
     (host.repo_root / "a").symlink_to(outside_dir)
     commit = host.commit({})
     host.base = base
-    outcome = host.run("rm -r b.txt a; echo mine > a.txt; ls", exam=commit, run="one", shared=True)
+    outcome = host.run(
+        "rm -r b.txt a; echo mine > a.txt; ls", tested_commit=commit, run="one", layered=True
+    )
     assert (outcome.status, outcome.out) == (0, "a.txt\n"), outcome
     assert list(outside_dir.iterdir()) == []
     shared = host.runs_dir / "one-shared" / "tree"
@@ -118,6 +120,6 @@ def test_directory_renames_behave_as_documented(host: Host) -> None:  # noqa: F8
         "mv a moved && cat moved/x.txt && mkdir new && mv new newer"
         f' && {sys.executable} -S -c \'import os; os.rename("b", "c")\''
     )
-    outcome = host.run(script, exam=base, run="one", shared=True)
+    outcome = host.run(script, tested_commit=base, run="one", layered=True)
     assert outcome.out == "1"
     assert "Invalid cross-device link" in outcome.err

@@ -17,8 +17,10 @@ def host(tmp_path: Path) -> Host:
     return new_host
 
 
-@pytest.mark.parametrize("wanted", [True, False])
-def test_symlinks_to_another_worktree_and_to_external_packages(host: Host, *, wanted: bool) -> None:
+@pytest.mark.parametrize("sandboxed", [True, False])
+def test_symlinks_to_another_worktree_and_to_external_packages(
+    host: Host, *, sandboxed: bool
+) -> None:
     """Multi-worktree tools create such links, as in `ln -s ../main/node_modules`."""
     other, external_venv = host.home / "work" / "other", host.home / "envs" / "project"
     host.git("worktree", "add", "-q", "-b", "other", str(other))
@@ -39,12 +41,12 @@ def test_symlinks_to_another_worktree_and_to_external_packages(host: Host, *, wa
         "cat node_modules/dep/x vendor/lib/y .env; sh .venv/bin/tool; echo new > node_modules/z;"
         " echo mine > src/word; cat src/word"
     )
-    outcome = host.run(script, wanted=wanted)
+    outcome = host.run(script, sandboxed=sandboxed)
     assert outcome.out == "dep\nlib\nKEY=1\nhome = /usr/bin\nmine\n", outcome
     assert not (other / "node_modules" / "z").exists(), "what a run writes there stays apart"
     listed = host.git("ls-tree", "-r", "--name-only", outcome.tree).splitlines()
     assert listed == [".gitignore", "a.txt", "src/word"], "a link is nobody's work"
-    if wanted:
+    if sandboxed:
         assert outcome.kind == "box"
         again = host.run("sh node_modules/.bin/installed; cat some.log/secret")
         assert again.out == "mine\n", "what is installed from there is the candidate"

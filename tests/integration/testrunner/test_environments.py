@@ -15,8 +15,7 @@ from tests.support.sandbox.host import Host
 from tests.unit.testrunner.test_setup_keys import commit_aside
 
 from waggle.git.locate import find_repository
-from waggle.sandbox import backend as ways
-from waggle.sandbox import mounts
+from waggle.sandbox import backend, mounts
 from waggle.sandbox.base import SandboxAccess
 from waggle.testrunner import environments, runner
 from waggle.testrunner.environments import EnvironmentCache, SetupError
@@ -29,29 +28,29 @@ class Project:
     """A repository with an environment cache, and the setup runs that it announced."""
 
     def __init__(self, directory: Path) -> None:
-        self.yard = Host(directory, as_root=True)
-        self.base = self.yard.commit({"deps.txt": "old\n"})
+        self.host = Host(directory, as_root=True)
+        self.base = self.host.commit({"deps.txt": "old\n"})
         self.shared = directory / "shared"
         self.shared.mkdir()
         self.runs: list[str] = []
 
     def open_cache(self, command: str | None, *, sandbox: bool = True) -> EnvironmentCache:
-        yard, repository = self.yard, find_repository(str(self.yard.repo_root), {})
-        openings = SandboxAccess(writable=(str(self.shared),))
-        backend = ways.select_sandbox(
-            repository, str(yard.runs_dir), openings, yard.env, enabled=sandbox
+        host, repository = self.host, find_repository(str(self.host.repo_root), {})
+        access = SandboxAccess(writable=(str(self.shared),))
+        selected = backend.select_sandbox(
+            repository, str(host.runs_dir), access, host.env, enabled=sandbox
         )
-        env = runner.TestEnvironment(repository=repository, sandbox=backend, environ=yard.env)
-        directory, logs = str(yard.runs_dir / "environments"), str(yard.directory / "logs")
+        env = runner.TestEnvironment(repository=repository, sandbox=selected, environ=host.env)
+        directory, logs = str(host.runs_dir / "environments"), str(host.directory / "logs")
         return EnvironmentCache(env, command, directory, logs, self.runs.append)
 
     def run(self, cache: EnvironmentCache, commit: str, command: str) -> str:
         """Run a command in the commit's environment, and return its output."""
-        log = self.yard.directory / "test.log"
+        log = self.host.directory / "test.log"
 
         async def run_command() -> None:
             env = await cache.prepare(commit)
-            tree = await runner.check_out_commit(env, str(self.yard.runs_dir / "test"), commit)
+            tree = await runner.check_out_commit(env, str(self.host.runs_dir / "test"), commit)
             await runner.run_in_sandbox(env, tree, command, str(log), 60)
 
         asyncio.run(run_command())
@@ -64,8 +63,8 @@ def project(tmp_path: Path) -> Project:
 
 
 def test_a_key_is_set_up_once_across_callers_and_restarts(project: Project) -> None:
-    same = commit_aside(project.yard, {"a.txt": "two\n"})
-    added = commit_aside(project.yard, {"deps.txt": "old\nnew\n"})
+    same = commit_aside(project.host, {"a.txt": "two\n"})
+    added = commit_aside(project.host, {"deps.txt": "old\nnew\n"})
     cache = project.open_cache(INSTALL)
 
     async def prepare_all() -> None:
@@ -80,7 +79,7 @@ def test_a_key_is_set_up_once_across_callers_and_restarts(project: Project) -> N
 
 def test_running_setup_does_not_block_a_ready_key(project: Project) -> None:
     os.mkfifo(project.shared / "gate")
-    slow = commit_aside(project.yard, {"deps.txt": f"{project.shared}/gate\n"})
+    slow = commit_aside(project.host, {"deps.txt": f"{project.shared}/gate\n"})
     cache = project.open_cache("for p in $(cat deps.txt); do cat $p; done; true")
 
     async def prepare_both() -> None:
@@ -119,7 +118,7 @@ def test_setup_has_a_time_limit(project: Project, monkeypatch: pytest.MonkeyPatc
 
 
 def test_discarded_and_unused_environments_are_removed_only_on_request(project: Project) -> None:
-    other = commit_aside(project.yard, {"deps.txt": "new\n"})
+    other = commit_aside(project.host, {"deps.txt": "new\n"})
     cache = project.open_cache(INSTALL)
 
     async def prepare_three() -> list[str]:
@@ -136,8 +135,8 @@ def test_discarded_and_unused_environments_are_removed_only_on_request(project: 
 
 
 def test_a_copy_of_the_source_is_never_that_of_an_older_tree(project: Project) -> None:
-    first = project.yard.commit({"src/value": "1\n"})
-    second = commit_aside(project.yard, {"src/value": "2\n"})
+    first = project.host.commit({"src/value": "1\n"})
+    second = commit_aside(project.host, {"src/value": "2\n"})
     cache = project.open_cache("cp -r src build")
     assert [project.run(cache, commit, "cat build/value") for commit in (first, second)] == [
         "1",
@@ -146,10 +145,10 @@ def test_a_copy_of_the_source_is_never_that_of_an_older_tree(project: Project) -
 
 
 def test_source_changed_since_the_setup_is_newer_than_its_build(project: Project) -> None:
-    os.utime(project.yard.repo_root / "deps.txt", (1, 1))
-    changed = commit_aside(project.yard, {"a.txt": "two\n"})
-    os.utime(project.yard.repo_root / "a.txt", (1, 1))
-    project.yard.git("update-index", "--refresh")
+    os.utime(project.host.repo_root / "deps.txt", (1, 1))
+    changed = commit_aside(project.host, {"a.txt": "two\n"})
+    os.utime(project.host.repo_root / "a.txt", (1, 1))
+    project.host.git("update-index", "--refresh")
     cache = project.open_cache("mkdir build && touch -d @5 build/out")
     asyncio.run(cache.prepare(changed))
     assert project.run(cache, project.base, "find *.txt -newer build/out") == "a.txt"
@@ -160,30 +159,30 @@ def test_source_changed_since_the_setup_is_newer_than_its_build(project: Project
 def test_a_dropped_package_does_not_come_back_from_the_users_directory(
     project: Project, size: int, *, sandbox: bool
 ) -> None:
-    project.yard.write({"build/old": ""})
-    dropped = commit_aside(project.yard, {"deps.txt": "new\n"})
+    project.host.write({"build/old": ""})
+    dropped = commit_aside(project.host, {"deps.txt": "new\n"})
     cache = project.open_cache(f"{INSTALL} && truncate -s {size} build/new", sandbox=sandbox)
     assert project.run(cache, dropped, "ls build") == "new"
     cache = project.open_cache(f"rm build/old && truncate -s {size} build/new", sandbox=sandbox)
     assert project.run(cache, dropped, "ls build 2>&1 | grep -c old") == "0"
-    assert os.listdir(project.yard.repo_root / "build") == ["old"]
+    assert os.listdir(project.host.repo_root / "build") == ["old"]
 
 
 @pytest.mark.parametrize("user_has_cache", [True, False])
 def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cache: bool) -> None:
     if user_has_cache:
-        project.yard.write({"go/pkg/mod/mine": ""}, project.yard.home)
+        project.host.write({"go/pkg/mod/mine": ""}, project.host.home)
     cache = project.open_cache("mkdir -p $HOME/go/pkg/mod && echo fetched > $HOME/go/pkg/mod/new")
     assert project.run(cache, project.base, "cat $HOME/go/pkg/mod/new") == "fetched"
-    assert not (project.yard.home / "go/pkg/mod/new").exists()
+    assert not (project.host.home / "go/pkg/mod/new").exists()
 
 
 def test_shared_checkout_is_kept_only_for_its_own_setup(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 1)
-    other = commit_aside(project.yard, {"deps.txt": "new\n"})
-    cache, directory = project.open_cache(INSTALL), str(project.yard.runs_dir / "layout")
+    other = commit_aside(project.host, {"deps.txt": "new\n"})
+    cache, directory = project.open_cache(INSTALL), str(project.host.runs_dir / "layout")
 
     async def share_checkout() -> None:
         shared = await runner.add_shared_checkout(
@@ -205,7 +204,7 @@ def test_shared_checkout_is_kept_only_for_its_own_setup(
 
 
 def test_without_an_installer_the_users_environment_is_used_and_named(project: Project) -> None:
-    changed = commit_aside(project.yard, {"requirements.txt": "new\n"})
+    changed = commit_aside(project.host, {"requirements.txt": "new\n"})
     cache = project.open_cache(None)
     assert asyncio.run(cache.prepare(changed)) is cache.base_env
     assert cache.describe_missing_setup(project.base) == ""
@@ -225,17 +224,17 @@ def make_node_project(*names: str) -> dict[str, str]:
 
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 def test_the_locked_install_adds_and_removes_packages(project: Project) -> None:
-    yard = project.yard
+    host = project.host
     for name in ("old", "new"):
         manifest = json.dumps({"name": name, "version": "1.0.0"})
-        yard.write({f"libs/{name}/package.json": manifest, f"libs/{name}/index.js": ""})
-    base = yard.commit({**make_node_project("old"), ".gitignore": "node_modules\n"})
-    yard.write({"node_modules/old/index.js": ""})
-    replaced = commit_aside(yard, make_node_project("new"))
-    emptied = commit_aside(yard, make_node_project())
+        host.write({f"libs/{name}/package.json": manifest, f"libs/{name}/index.js": ""})
+    base = host.commit({**make_node_project("old"), ".gitignore": "node_modules\n"})
+    host.write({"node_modules/old/index.js": ""})
+    replaced = commit_aside(host, make_node_project("new"))
+    emptied = commit_aside(host, make_node_project())
     cache = project.open_cache(None)
     check = "for p in old new; do node -e \"require('$p')\" 2>/dev/null && echo $p; done"
     assert (project.run(cache, base, check), project.runs) == ("old", [])
     assert project.run(cache, replaced, check) == "new"
     assert project.run(cache, emptied, check) == ""
-    assert os.listdir(yard.repo_root / "node_modules") == ["old"]
+    assert os.listdir(host.repo_root / "node_modules") == ["old"]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner.output_parser import parse_summary as read
+from waggle.testrunner.output_parser import parse_summary
 
 OUTPUTS = Path(__file__).parent / "project" / "outputs"
 TAP = "TAP version 14\nnot ok 1 - a.js # time={}ms\nok 2 - b.js # time=9.8ms\n1..2\n"
@@ -42,7 +42,7 @@ class Sums(unittest.TestCase):
     ],
 )
 def test_recorded_outputs(recorded: str, tests: int, failing: str) -> None:
-    results = read((OUTPUTS / f"{recorded}-fails.txt").read_text(encoding="utf-8"))
+    results = parse_summary((OUTPUTS / f"{recorded}-fails.txt").read_text(encoding="utf-8"))
     assert results is not None
     assert (results.tests, results.fails) == (tests, 1)
     assert failing in results.failing
@@ -66,14 +66,14 @@ def test_python_runners(tmp_path: Path, runner: str, failing: str) -> None:
         text=True,
         check=False,
     )
-    results = read(completed.stdout)
+    results = parse_summary(completed.stdout)
     assert results is not None, completed.stdout
     assert (results.tests, results.fails, len(results.failing)) == (3, 2, 2), completed.stdout
     assert failing in results.failing
 
 
 def test_output_without_a_summary_gives_no_results() -> None:
-    assert read("all is well\n") is None
+    assert parse_summary("all is well\n") is None
 
 
 OTHER_RUNNERS = {
@@ -121,12 +121,12 @@ def test_ruby_and_php_runners(tmp_path: Path, runner: str) -> None:
     name, text, failing = OTHER_RUNNERS[runner]
     (tmp_path / name).write_text(text)
     completed = subprocess.run([runner, name], cwd=tmp_path, capture_output=True, check=False)
-    results = read(completed.stdout.decode())
+    results = parse_summary(completed.stdout.decode())
     assert results is not None
     assert (results.tests, results.fails) == (3, 2)
     assert failing in results.failing
 
 
 def test_duration_is_not_part_of_a_test_name() -> None:
-    results = [read(TAP.format(time)) for time in ("12442.541", "9")]
+    results = [parse_summary(TAP.format(time)) for time in ("12442.541", "9")]
     assert [result and result.failing for result in results] == [("a.js",), ("a.js",)]

@@ -17,36 +17,39 @@ from waggle.sandbox.base import SandboxAccess
 from waggle.worktree import capture, run_dirs
 
 options = json.loads(sys.argv[1])
-repository, base = find_repository(options["top"], {}), options["base"]
+repository, base = find_repository(options["repo_root"], {}), options["base"]
 sandbox = backend.select_sandbox(
-    repository, options["runs"], SandboxAccess(**options["openings"]), os.environ,
-    enabled=options["wanted"],
+    repository, options["runs_dir"], SandboxAccess(**options["access"]), os.environ,
+    enabled=options["sandboxed"],
 )
 def check_out(name):
-    directory = os.path.join(options["runs"], name)
+    directory = os.path.join(options["runs_dir"], name)
     tree = run_dirs.reopen_worktree(directory, base)
     return tree or run_dirs.create_worktree(repository, directory, base)
 prepared = check_out(options["prepared"]) if options["prepared"] else None
-if options["exam"]:  # a test run of that commit, alone or layered over a checkout of the base
-    directory, lower = os.path.join(options["runs"], options["run"]), None
-    if options["shared"]:
+if options["tested_commit"]:  # a test run, alone or layered over a checkout of the base
+    directory, lower = os.path.join(options["runs_dir"], options["run"]), None
+    if options["layered"]:
         lower = run_dirs.create_worktree(repository, f"{directory}-shared", base, plain=True)
         sandbox.provision_worktree(lower, prepared)
-    tree = run_dirs.create_worktree(repository, directory, options["exam"], plain=True, lower=lower)
+    tree = run_dirs.create_worktree(
+        repository, directory, options["tested_commit"], plain=True, lower=lower
+    )
     sandbox.provision_layered(tree, lower) if lower else sandbox.provision_worktree(tree, prepared)
 else:
     tree = check_out(options["run"])
     sandbox.provision_worktree(tree, prepared)
 start = sandbox.wrap_command(
-    tree, options["argv"], os.environ, network=options["network"], broker_socket=options["door"],
-    exposed_paths=options["shown"], is_key_allowed=lambda name: name in options["keys"],
+    tree, options["argv"], os.environ, network=options["network"],
+    broker_socket=options["broker_socket"], exposed_paths=options["exposed_paths"],
+    is_key_allowed=lambda name: name in options["allowed_keys"],
 )
 done = subprocess.run(start.argv, cwd=start.cwd, env=start.env, capture_output=True, text=True)
 print(json.dumps({
     "status": done.returncode, "out": done.stdout, "err": done.stderr,
-    "kind": sandbox.kind, "told": backend.describe_isolation(sandbox),
-    "fenced": sandbox.is_confined, "tree": capture.capture_tree(repository, tree),
-    "lacking": capture.find_changed_submodules(repository, tree),
+    "kind": sandbox.kind, "isolation_message": backend.describe_isolation(sandbox),
+    "is_confined": sandbox.is_confined, "tree": capture.capture_tree(repository, tree),
+    "changed_submodules": capture.find_changed_submodules(repository, tree),
 }))
 """
 ACCESS_FIELDS = ("writable", "readable", "ports", "hidden")
@@ -62,10 +65,10 @@ class SandboxOutcome:
         self.out: str = fields["out"]
         self.err: str = fields["err"]
         self.kind: str = fields["kind"]
-        self.isolation_message: str = fields["told"]
-        self.is_confined: bool = fields["fenced"]
+        self.isolation_message: str = fields["isolation_message"]
+        self.is_confined: bool = fields["is_confined"]
         self.tree: str = fields["tree"]
-        self.changed_submodules: list[str] = fields["lacking"]
+        self.changed_submodules: list[str] = fields["changed_submodules"]
 
     def __repr__(self) -> str:
         return f"exit {self.status} in {self.kind}\n--- out\n{self.out}\n--- err\n{self.err}"
@@ -114,11 +117,22 @@ class Host:
     def start(self, script: str, **options: object) -> subprocess.Popen[str]:
         """Start a shell script in a run. `options` override the defaults of a plain test run."""
         all_options = {
-            "top": str(self.repo_root), "runs": str(self.runs_dir), "base": self.base, "run": "one",
-            "prepared": None, "network": False, "door": None, "shown": (), "keys": (),
-            "wanted": True, "argv": ["sh", "-c", script], "exam": None, "shared": False, **options,
-            "openings": {name: options[name] for name in ACCESS_FIELDS if name in options},
-        }  # fmt: skip
+            "repo_root": str(self.repo_root),
+            "runs_dir": str(self.runs_dir),
+            "base": self.base,
+            "run": "one",
+            "prepared": None,
+            "network": False,
+            "broker_socket": None,
+            "exposed_paths": (),
+            "allowed_keys": (),
+            "sandboxed": True,
+            "argv": ["sh", "-c", script],
+            "tested_commit": None,
+            "layered": False,
+            "access": {name: options[name] for name in ACCESS_FIELDS if name in options},
+            **options,
+        }
         command = [*self.user_prefix, sys.executable, "-c", DRIVER, json.dumps(all_options)]
         pipe = subprocess.PIPE
         return subprocess.Popen(command, stdout=pipe, stderr=pipe, text=True, env=self.env)

@@ -42,7 +42,7 @@ def apply_candidate(
     work_paths: WorkPaths | None = None,
     modes: Mapping[str, str] | None = None,
 ) -> tuple[dict[str, str], checkout.CandidateWork]:
-    """Return the files of a test run, given a base and what a candidate writes or deletes (None)."""
+    """Return a test run's files, given a base and what a candidate writes or deletes (None)."""
     candidate_files = {
         path: text for path, text in {**base, **candidate}.items() if text is not None
     }

@@ -18,9 +18,8 @@ TOOLS = (
 
 def test_other_modules_name_no_language_or_tool() -> None:
     languages = [type(ecosystem).__name__.strip("_").lower() for ecosystem in ECOSYSTEMS]
-    languages = [
-        name for name in languages if name not in {"go", "make", "others"}
-    ]  # ordinary English
+    ordinary_words = {"go", "make", "generic"}
+    languages = [name for name in languages if name not in ordinary_words]
     named = re.compile(rf"(?i)\b(?:{'|'.join((*languages, *TOOLS))})\b")
     others = [path for path in PACKAGE_DIR.rglob("*.py") if "ecosystems" not in path.parts]
     assert len(languages) >= 7

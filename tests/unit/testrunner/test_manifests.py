@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.testrunner.path_classifier import merge_manifest as merge
+from waggle.testrunner.path_classifier import merge_manifest
 
 PYPROJECT = """[project]
 name = "calc"
@@ -99,14 +99,14 @@ def test_metadata_and_dependencies_come_from_the_candidate(
 ) -> None:
     candidate = base.replace(old, new)
     assert candidate != base
-    assert merge(f"a/{name}", base.encode(), candidate.encode()) == candidate.encode()
+    assert merge_manifest(f"a/{name}", base.encode(), candidate.encode()) == candidate.encode()
 
 
 @pytest.mark.parametrize(("name", "base", "old", "new"), SETTING_CHANGES)
 def test_settings_come_from_the_base(name: str, base: str, old: str, new: str) -> None:
     candidate = base.replace(old, new, 1)
     assert candidate != base
-    assert merge(name, base.encode(), candidate.encode()) == base.encode()
+    assert merge_manifest(name, base.encode(), candidate.encode()) == base.encode()
 
 
 @pytest.mark.parametrize(
@@ -124,14 +124,14 @@ def test_mixed_change_keeps_only_the_work(
 ) -> None:
     """The result is equivalent to the base with the candidate's work, perhaps reformatted."""
     expected = base.replace(*work)
-    merged = merge(name, base.encode(), expected.replace(*setting).encode())
+    merged = merge_manifest(name, base.encode(), expected.replace(*setting).encode())
     assert merged is not None
     assert merged not in {base.encode(), expected.encode()}
-    assert merge(name, expected.encode(), merged) == merged
-    assert merge(name, merged, expected.encode()) == expected.encode()
+    assert merge_manifest(name, expected.encode(), merged) == merged
+    assert merge_manifest(name, merged, expected.encode()) == expected.encode()
 
 
 def test_manifest_that_is_new_in_the_candidate() -> None:
-    assert merge("x/Cargo.toml", None, CARGO.encode()) == CARGO.encode()
-    assert merge("setup.py", None, SETUP.encode()) is None
-    assert b"scripts" not in (merge("package.json", None, PACKAGE.encode()) or b"")
+    assert merge_manifest("x/Cargo.toml", None, CARGO.encode()) == CARGO.encode()
+    assert merge_manifest("setup.py", None, SETUP.encode()) is None
+    assert b"scripts" not in (merge_manifest("package.json", None, PACKAGE.encode()) or b"")

@@ -436,7 +436,7 @@ def test_lock_file_selects_the_package_manager(
 
 
 def test_script_that_calls_its_package_manager_requires_it(tmp_path: Path) -> None:
-    """A missing manager is then reported before any agent starts, not halfway through the script."""
+    """A missing manager is then reported before any agent starts, not in mid-script."""
     script = json.dumps({"scripts": {"test": "vitest run && yarn test:build"}})
     root = write_project(tmp_path, {"package.json": script, "yarn.lock": ""})
     detected = find_test_command(root, {"PATH": "/nowhere"})

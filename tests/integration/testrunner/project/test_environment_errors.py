@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import shutil
 import socket
-import time
 from pathlib import Path
 
 import pytest
 from tests.support.testrunner.sample_projects import run_command, write_project
 
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.environment_errors import find_blocker
+from waggle.testrunner.environment_errors import OUTPUT_CHARS_MAX, find_blocker
 
 OUTPUTS = Path(__file__).parent / "outputs"
 TEST = "def test_it():\n    assert {}\n"
@@ -62,22 +61,22 @@ def test_missing_program_hint_names_its_source(
 CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
     # name: files, command, expected message, expected hint
     "a program": ({}, "pytset-x -q", "`pytset-x` is missing", "--test CMD"),
-    "a misspelt program, beside tests": (
+    "a misspelled program in a project with tests": (
         {"test_a.py": TEST.format("1")},
         "pytset-x -q",
         "`pytset-x` is missing",
         "own tests: --test 'python",
     ),
-    "what a web page made of spaces": (
+    "non-breaking spaces": (
         {},
         "python\xa0-m pytest",
-        "for letters",
+        "typographic quotes, dashes or spaces",
         "python -m pytest",
     ),
-    "what a word processor made of dashes and quotes": (
+    "typographic dashes and quotes": (
         {"test_a.py": TEST.format("1")},
         "python -m pytest \u2013q \u2014co -k \u201ca or b\u201d",
-        "for letters",
+        "typographic quotes, dashes or spaces",
         '-k "a or b"',
     ),
     "a program that make calls": (
@@ -86,7 +85,7 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "`ctset-x` is missing",
         "--test CMD",
     ),
-    "a module of Python's command line": (
+    "a module named by python -m": (
         {"pyproject.toml": PROJECT},
         "python -S -m pytest",
         "no module pytest",
@@ -101,7 +100,7 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "tests/cases is not checked out",
         "git submodule update --init",
     ),
-    "a submodule that some tests alone need": (
+    "a submodule that only some tests need": (
         {
             ".gitmodules": '[submodule "cases"]\n\tpath = tests/cases\n\turl = x\n',
             "test_a.py": 'open("tests/cases/one.toml")\n',
@@ -111,7 +110,7 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "tests/cases is not checked out",
         "git submodule update --init",
     ),
-    "a declared dependency of some tests alone": (
+    "a declared dependency of only some tests": (
         {
             "pyproject.toml": PROJECT,
             "test_a.py": "import scrapy.http\n",
@@ -139,13 +138,13 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "the project's own module calc",
         "--test 'PYTHONPATH=src python -m pytest'",
     ),
-    "the project itself, beside other languages": (
+    "the project itself, next to other languages": (
         {"python3/calc.py": "", "python3/tests/test_a.py": "import calc\n"},
         "python -m pytest",
         "the project's own module calc",
         "--test 'PYTHONPATH=python3 python -m pytest'",
     ),
-    "the project itself, for tests that run in its folder": (
+    "the project itself, for tests that run in its directory": (
         {"python/calc/__init__.py": "", "python/test_a.py": "import python.calc\n"},
         "cd python && python -m pytest",
         "the project's own module python",
@@ -173,13 +172,13 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "`vitest` is missing",
         "--setup 'npm ci'",
     ),
-    "packages of node": (
+    "a required Node package": (
         {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('@some/where/deep')"},
         "node --test",
         "@some/where is not installed",
         "--setup 'npm install'",
     ),
-    "packages of node's modules": (
+    "an imported Node package": (
         {
             "package.json": PACKAGE_WITH_DEPENDENCIES,
             "pnpm-lock.yaml": "",
@@ -214,7 +213,7 @@ def test_missing_crates_suggest_cargo_fetch(tmp_path: Path) -> None:
         tmp_path / "rust", files, command, CARGO_HOME=str(tmp_path / "empty")
     )
     assert blocker is not None
-    assert blocker.message == "the crate smallvec was never downloaded"
+    assert blocker.message == "the crate smallvec has not been downloaded"
     assert blocker.next_step.endswith("--setup 'cargo fetch'")
 
 
@@ -229,7 +228,7 @@ def test_missing_go_modules_suggest_go_mod_download(tmp_path: Path) -> None:
         tmp_path / "go", files, "go test ./...", GOMODCACHE=str(tmp_path / "empty")
     )
     assert blocker is not None
-    assert blocker.message == "modules that it needs were never downloaded"
+    assert blocker.message == "the required Go modules have not been downloaded"
     assert blocker.next_step.endswith("--setup 'go mod download'")
 
 
@@ -272,15 +271,15 @@ MERELY_FAILS: dict[str, tuple[dict[str, str], str]] = {
         "python -m pytest",
     ),
     "a command that is to be written": ({}, "./greet --loud"),
-    "a file of node's that is to be written": (
+    "node, a file that is to be written": (
         {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('./shiny')"},
         "node --test",
     ),
-    "a package of node's that nobody declares": (
+    "node, an undeclared package": (
         {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('shiny')"},
         "node --test",
     ),
-    "an assertion of node's": (
+    "node, an assertion": (
         {"a.test.js": "require('node:test')('a', () => require('assert').equal(1, 2))"},
         "node --test",
     ),
@@ -319,9 +318,7 @@ def test_ordinary_failures_do_not_stop_a_race(name: str, tmp_path: Path) -> None
     """If no test can run until some code is written, there is only a warning."""
     files, command = MERELY_FAILS[name]
     blocker = run_and_find_blocker(tmp_path, files, command)
-    assert blocker is None or (
-        not blocker.is_fatal and "not one test can run yet" in blocker.message
-    )
+    assert blocker is None or (not blocker.is_fatal and "no test can run yet" in blocker.message)
 
 
 NOTHING_RAN: dict[str, tuple[dict[str, str], str]] = {
@@ -364,7 +361,7 @@ def test_unreachable_service_is_reported_with_its_port(tmp_path: Path) -> None:
     }
     blocker = run_and_find_blocker(tmp_path, files, "node --test")
     assert blocker is not None
-    assert blocker.message == f"nothing answers on port {port}"
+    assert blocker.message == f"nothing is listening on port {port}"
     assert blocker.next_step.endswith(f"--port {port}")
 
 
@@ -372,7 +369,7 @@ def test_service_needed_by_only_some_tests_is_a_warning(tmp_path: Path) -> None:
     output = "3 passed\nTesting against 127.0.0.1:6379:\nConnection error: Connection refused\n"
     blocker = find_blocker("make test", 2, output, str(tmp_path))
     assert blocker is not None
-    assert blocker.message == "nothing answers on port 6379 (Redis)"
+    assert blocker.message == "nothing is listening on port 6379 (Redis)"
     assert not blocker.is_fatal
 
 
@@ -380,7 +377,7 @@ def test_network_needed_by_only_some_tests_is_a_warning(tmp_path: Path) -> None:
     output = "E   ConnectError: Temporary failure in name resolution\n1 failed, 9 passed\n"
     blocker = find_blocker("pytest", 1, output, str(tmp_path))
     assert blocker is not None
-    assert blocker.message == "tests need the network, and run without it"
+    assert blocker.message == "the tests need the network, but run without network access"
     assert not blocker.is_fatal
 
 
@@ -394,16 +391,12 @@ def test_unreachable_project_server_is_not_a_blocker(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "output",
-    [
-        "lib" * 130_000, "a.so " * 80_000, "\n" * 400_000, "1) a:jar:" * 40_000, "x" * 400_000,
-        "failed to download `x`\n" * 20_000, "Package a " * 40_000,
-    ],
-)  # fmt: skip
-def test_pathological_output_is_parsed_quickly(output: str, tmp_path: Path) -> None:
-    before = time.process_time()
+    "unit", ["lib", "a.so ", "\n", "1) a:jar:", "x", "failed to download `x`\n", "Package a "]
+)
+def test_pathological_output_does_not_take_quadratic_time(unit: str, tmp_path: Path) -> None:
+    """At this size, a pattern that takes quadratic time exceeds the test suite's timeout."""
+    output = unit * (OUTPUT_CHARS_MAX // len(unit))
     assert find_blocker("make test", 2, output, str(tmp_path)) is None
-    assert time.process_time() - before < 5
 
 
 def test_only_declared_gems_suggest_bundle_install(tmp_path: Path) -> None:
@@ -433,12 +426,14 @@ RECORDED = {
     "prove-fails": None,
     "maven-fails": None,
     "maven-no-plugins": (
-        "org.apache.maven.plugins:maven-resources-plugin:jar:2.6 was never downloaded"
+        "org.apache.maven.plugins:maven-resources-plugin:jar:2.6 has not been downloaded"
     ),
-    "maven-no-runner": "org.apache.maven.surefire:surefire-junit4:jar:2.12.4 was never downloaded",
-    "maven-old-sources": "this Java no longer compiles sources of version 5",
-    "go-no-modules": "modules that it needs were never downloaded",
-    "cargo-no-crates": "the crate smallvec was never downloaded",
+    "maven-no-runner": (
+        "org.apache.maven.surefire:surefire-junit4:jar:2.12.4 has not been downloaded"
+    ),
+    "maven-old-sources": "the installed Java no longer supports source version 5",
+    "go-no-modules": "the required Go modules have not been downloaded",
+    "cargo-no-crates": "the crate smallvec has not been downloaded",
 }
 
 

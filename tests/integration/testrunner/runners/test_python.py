@@ -37,10 +37,10 @@ class Sums(unittest.TestCase):
         pass
 
     def test_that_starts_a_runner(self):
-        '''What tests start is none of the exam's: it has no controls.'''
+        '''A runner that a test starts is not part of the test run, so it has no canaries.'''
         inner = [sys.executable, "-m", "unittest", "-v", "tests.inner"]
-        said = subprocess.run(inner, capture_output=True, text=True).stderr
-        self.assertIn("Ran 1 test", said)
+        output = subprocess.run(inner, capture_output=True, text=True).stderr
+        self.assertIn("Ran 1 test", output)
 """,
     "tests/inner.py": "import unittest\n\n\nclass Inner(unittest.TestCase):\n"
     "    def test_one(self):\n        pass\n",
@@ -93,8 +93,8 @@ def test_runner_reports_test_cases_and_canaries(
     messages = [message for name, message in base.said.items() if name.endswith("test_add")]
     assert [message.removeprefix("AssertionError: ") for message in messages] == ["-1 != 3"]
 
-    write_files(tmp_path / "mended", {**PROJECT, **FIXED})
-    _, output, fixed = run_tests(tmp_path / "mended", command)
+    write_files(tmp_path / "fixed", {**PROJECT, **FIXED})
+    _, output, fixed = run_tests(tmp_path / "fixed", command)
     comparison = compare_results(base, fixed)
     assert (comparison.fixed, comparison.breaks, comparison.is_invalid) == (
         fixed_count,
@@ -106,7 +106,7 @@ def test_runner_reports_test_cases_and_canaries(
     write_files(tmp_path / "patched", {**PROJECT, **PATCHED})
     _, output, patched = run_tests(tmp_path / "patched", command)
     assert patched is not None, output
-    assert patched.controls is False, "the control that fails was made to pass"
+    assert patched.controls is False, "the failing canary was made to pass"
     assert compare_results(base, patched).is_invalid
 
 
@@ -137,7 +137,7 @@ def test_user_sitecustomize_still_runs(tmp_path: Path) -> None:
     status, output, results = run_tests(
         tmp_path / "tree", f"{PYTHON} -c 'import sys; print(sys.own)'", PYTHONPATH=directory
     )
-    assert (status, output, results) == (0, "1\n", None), "and a plain script tells of no tests"
+    assert (status, output, results) == (0, "1\n", None), "a plain script reports no tests"
 
 
 def test_varying_parts_of_test_names_are_normalized(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from tests.support.testrunner.toolchains import make_reporter_env, write_files
 
 from waggle.testrunner.ecosystems.reporter_env import ReportedTest
-from waggle.testrunner.reporting import junit as reports
+from waggle.testrunner.reporting import junit
 from waggle.testrunner.results import TestOutcome
 
 JUNIT = """\
@@ -79,7 +79,7 @@ BOMB = """\
 
 
 def test_junit_xml_gives_each_outcome() -> None:
-    assert list(reports.parse_report(JUNIT.encode("latin-1"))) == [
+    assert list(junit.parse_report(JUNIT.encode("latin-1"))) == [
         ReportedTest("a.B.good", "passed"),
         ReportedTest("a.B.b\xe4d", "failed"),
         ReportedTest("a.B.torn", "failed"),
@@ -88,9 +88,7 @@ def test_junit_xml_gives_each_outcome() -> None:
         ReportedTest("off", "skipped"),
     ]
     truncated = JUNIT[: JUNIT.index("torn")].encode("latin-1")
-    assert len(list(reports.parse_report(truncated))) == 2, (
-        "what a killed runner has written counts"
-    )
+    assert len(list(junit.parse_report(truncated))) == 2, "what a killed runner has written counts"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -104,16 +102,16 @@ def test_report_is_read_in_any_shell_encoding(encoding: str, declared: str) -> N
     tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n"
     for text in (junit, tap):
         expected = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
-        assert list(reports.parse_report(text.encode(encoding))) == expected
+        assert list(junit.parse_report(text.encode(encoding))) == expected
 
 
 def test_invalid_bytes_do_not_hide_other_tests() -> None:
     junit = '<testsuite><testcase name="a\xe4"/><testcase name="b"/></testsuite>'.encode("latin-1")
-    assert [reported.test for reported in reports.parse_report(junit)] == ["a\ufffd", "b"]
+    assert [reported.test for reported in junit.parse_report(junit)] == ["a\ufffd", "b"]
 
 
 def test_tap_gives_each_outcome() -> None:
-    assert list(reports.parse_report(TAP.encode())) == [
+    assert list(junit.parse_report(TAP.encode())) == [
         ReportedTest("group > inner", "passed"),
         ReportedTest("group > other", "failed"),
         ReportedTest("group", "failed"),
@@ -125,13 +123,11 @@ def test_tap_gives_each_outcome() -> None:
 
 @pytest.mark.parametrize("line", DIRECTIVES)
 def test_tap_directive_is_separated_from_the_name(line: str) -> None:
-    assert list(reports.parse_report(f"1..9\n{line}\n".encode())) == [
-        ReportedTest(*DIRECTIVES[line])
-    ]
+    assert list(junit.parse_report(f"1..9\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
 
 
 def test_tap_yaml_blocks_are_ignored() -> None:
-    assert list(reports.parse_report(YAML.encode())) == [
+    assert list(junit.parse_report(YAML.encode())) == [
         ReportedTest("asked", "failed"),
         ReportedTest("inner > a \u2028 line", "passed"),
         ReportedTest("inner > b", "failed"),
@@ -141,16 +137,16 @@ def test_tap_yaml_blocks_are_ignored() -> None:
 
 @pytest.mark.parametrize("text", [BOMB, "ok, all went well\n", "<html><body>ok</body></html>", ""])
 def test_other_content_gives_no_tests(text: str) -> None:
-    assert not list(reports.parse_report(text.encode()))
+    assert not list(junit.parse_report(text.encode()))
 
 
 @given(st.binary(), st.sampled_from([b"", b"<testsuite>", b"\xff\xfe", b"1..2\n", b"<?xml "]))
 def test_garbage_never_raises(data: bytes, prefix: bytes) -> None:
-    list(reports.parse_report(prefix + data))
+    list(junit.parse_report(prefix + data))
 
 
 def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None:
-    tree, mounted = tmp_path / "tree", tmp_path / "lent"
+    tree, mounted = tmp_path / "tree", tmp_path / "mounted"
     make_report = '<testsuite><testcase name="{}"/></testsuite>'.format
     write_files(
         tree,
@@ -160,10 +156,10 @@ def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None
             "pom.xml": "<project/>",
         },
     )
-    write_files(mounted, {"target/surefire-reports/TEST-old.xml": make_report("lent before")})
+    write_files(mounted, {"target/surefire-reports/TEST-old.xml": make_report("mounted before")})
     globs = ("/out/**/*.xml", "all.tap", "../*.xml", "out/link.xml", "/", "a\0*")
-    reporter_env = make_reporter_env(tree, results=globs, lent=str(mounted))
-    assert not list(reports.read_reports(reporter_env))
+    reporter_env = make_reporter_env(tree, report_globs=globs, overlay_changes_dir=str(mounted))
+    assert not list(junit.read_reports(reporter_env))
 
     while os.stat(tree).st_ctime_ns <= os.stat(reporter_env.report_dir).st_ctime_ns:
         (tree / "tick").touch()
@@ -173,13 +169,13 @@ def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None
     )
     write_files(tree, {"other.xml": make_report("no"), "all.tap": "1..1\nok 1 - tap\n"})
     write_files(tmp_path, {"outside.xml": make_report("outside")})
-    write_files(mounted, {"target/surefire-reports/TEST-new.xml": make_report("lent now")})
+    write_files(mounted, {"target/surefire-reports/TEST-new.xml": make_report("mounted now")})
     (tree / "out/link.xml").symlink_to(tmp_path / "outside.xml")
     (tree / "out/away").symlink_to(tmp_path)
     os.mkfifo(tree / "out/pipe.xml")
-    assert {reported.test for reported in reports.read_reports(reporter_env)} == {
+    assert {reported.test for reported in junit.read_reports(reporter_env)} == {
         "again",
         "deep",
         "tap",
-        "lent now",
+        "mounted now",
     }
