@@ -478,7 +478,7 @@ def test_applying_tool_configuration_requires_yes(workspace: Workspace) -> None:
 def test_apply_asks_for_confirmation_on_terminal(subprocess_workspace: Workspace) -> None:
     publish_change(subprocess_workspace, "ann", make_file_writer(calc_dot_py=FIX, _dot_envrc="x\n"))
     output = run_in_terminal(subprocess_workspace, "waggle apply", "\n")
-    assert ".envrc: your shell obeys it" in output
+    assert ".envrc: your shell loads it" in output
     assert (subprocess_workspace.repo_root / "calc.py").read_text() == BUG
     run_in_terminal(subprocess_workspace, "waggle apply", "y\n")
     assert (subprocess_workspace.repo_root / "calc.py").read_text() == FIX

@@ -210,7 +210,7 @@ def test_tool_configuration_files_are_flagged(workspace: Workspace) -> None:
     workspace.write({".envrc": "x\n"})
     workspace.json("publish", "--as", "ann")
     for command in ("choose", "show"):
-        assert "! .envrc: your shell obeys it" in workspace.waggle(command).out
+        assert "! .envrc: your shell loads it" in workspace.waggle(command).out
 
 
 def test_check_with_custom_timeout_is_not_evidence(workspace: Workspace) -> None:

@@ -58,7 +58,7 @@ def test_text_errors_go_to_stderr_and_json_errors_to_stdout(
     assert text.out == ""
     first, second = text.err.splitlines()
     assert first.startswith("waggle: no task has an id that starts with abcd1234")
-    assert second.startswith("List what there is: `waggle tasks`")
+    assert second.startswith("Run `waggle tasks`")
     program = subprocess_workspace.waggle("choose", "abcd1234", "--json")
     assert program.status == 3
     assert program.err == ""
@@ -78,7 +78,7 @@ def test_text_errors_go_to_stderr_and_json_errors_to_stdout(
         ("vote 3fa2 up", "As in `waggle vote "),
         ("publish --bogus", "`waggle publish --help`"),
         ("sing", "See `waggle --help`."),
-        ("--as ann prime", "Options stand after the command."),
+        ("--as ann prime", "Options must come after the command."),
         ("race go --agnt true", "Perhaps `--agent` is meant. As in `waggle race "),
     ],
 )

@@ -187,7 +187,7 @@ def test_raw_timestamp_is_accepted_as_time() -> None:
     "text", ["", "now", "2026-02-30", "2026-01-31T25:00Z", "2026", "12:00", "-1", "2026-01-31 12"]
 )
 def test_invalid_time_is_rejected(text: str) -> None:
-    with pytest.raises(WaggleError, match="is no time") as caught:
+    with pytest.raises(WaggleError, match="is not a valid time") as caught:
         parse_timestamp(text)
     assert caught.value.code == "invalid"
 
@@ -213,7 +213,7 @@ def test_search_covers_only_current_values(fact_store: Workspace) -> None:
     assert all(hit["conflict"] for hit in hits)
     add_host_fact(fact_store, "cat", "tea", "--supersedes", "all")
     assert fact_store.json("fact", "search", "cafe")["hits"] == []
-    assert "nothing found" in fact_store.waggle("fact", "search", "cafe").out
+    assert "no matches" in fact_store.waggle("fact", "search", "cafe").out
     assert "db host: tea" in fact_store.waggle("fact", "search", "te").out
 
 

@@ -68,7 +68,7 @@ def test_heartbeat_joins_agent_automatically(team: Workspace) -> None:
     first = team.json("beat", "--as", "ann")
     assert first["joined"] == team.json("log")["entries"][0]["id"]
     assert team.json("beat", "--as", "ann")["joined"] is None
-    assert "was no member, and joined" in team.waggle("beat", "--as", "bob").out
+    assert "was not a member, and has joined" in team.waggle("beat", "--as", "bob").out
     team.json("leave", "--as", "ann")
     again = team.json("beat", "--as", "ann")
     assert again["joined"] not in {None, first["joined"]}
@@ -128,7 +128,7 @@ def test_members_shows_agents_under_their_replica(team: Workspace) -> None:
     team.json("task", "add", "x", "--as", "cat")
     out = team.waggle("members").out
     replica, ann, bob = out.splitlines()
-    assert "(this store)" in replica
+    assert "(this device)" in replica
     assert "cat" in replica, "who never joined is shown as before"
     assert "ann: alive since" in ann
     assert "roles build: at" in ann

@@ -118,7 +118,7 @@ def test_repeated_call_returns_first_result_and_different_call_is_refused(
         assert count_entries(workspace) == before, name
         status, error = workspace.expect_error(*other, *key)
         assert (status, error["code"], error["happened"]) == (2, "invalid", "no"), name
-        wrote = error["message"].partition("another write, ")[2].partition(";")[0]
+        wrote = error["message"].partition("a different write, ")[2].partition(";")[0]
         assert wrote in {entry["id"] for entry in workspace.json("log", "--limit", "0")["entries"]}
         assert "new key" in error["next"]
         assert workspace.expect_error("fact", "add", "k", name, "x", *key)[0] == 2, (

@@ -80,7 +80,7 @@ def test_device_without_entries_shows_its_full_id(workspace: Workspace, tmp_path
     status, error = workspace.expect_error(
         *arguments, own["id"][:8], "--reason", "x", cwd=tmp_path / "other"
     )
-    assert (status, "whole id" in error["next"]) == (3, True)
+    assert (status, "full id" in error["next"]) == (3, True)
     result = workspace.json(*arguments, own["id"], "--reason", "x", cwd=tmp_path / "other")
     assert result["member"]["id"] == own["id"]
     workspace.json("task", "add", "mine")
@@ -93,7 +93,7 @@ def test_trust_decision_is_idempotent(workspace: Workspace, forger: Forger) -> N
     workspace.json("members", "trust", forger.replica, "--reason", "y")
     again = workspace.json(*arguments)
     assert again["decree"] == first["decree"]
-    assert again["notes"] == ["a later decree on this device is in force"]
+    assert again["notes"] == ["a later trust decision about this device takes precedence"]
     assert len(workspace.entries("member.distrust")) == 1
     arguments = ("members", "trust", forger.replica, "--reason", "x", "--key", "k")
     assert workspace.expect_error(*arguments)[1]["code"] == "invalid"
@@ -137,7 +137,7 @@ def test_a_fork_is_shown_and_settled(workspace: Workspace, forger: Forger) -> No
     assert "right" in list_titles(workspace)
     shown = workspace.waggle("verify")
     assert shown.status == 0
-    assert f"{ids[0]} and {ids[1]}; the operator has settled it" in shown.out
+    assert f"{ids[0]} and {ids[1]}; resolved by the operator" in shown.out
     assert workspace.json("verify")["settled"] == [forger.replica]
     workspace.json("members", "distrust", forger.replica, "--reason", "after all")
     arguments = ("members", "admit", forger.replica[:6], ids[0][:12], "--reason", "no, theirs")

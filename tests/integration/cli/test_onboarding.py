@@ -139,7 +139,7 @@ def test_user_defined_entry_is_left_unchanged(entry: str) -> None:
     text = f'{{"mcpServers": {{"waggle": {entry}}}}}'
     for edited in (ENTRY.add(text), ENTRY.remove(text)):
         assert edited.text == text
-        assert "left as it is" in str(edited.note)
+        assert "left unchanged" in str(edited.note)
 
 
 @pytest.mark.parametrize(
@@ -203,7 +203,7 @@ def test_adding_section_replaces_older_version(text: str) -> None:
 )
 def test_damaged_markers_are_refused(text: str) -> None:
     for edit in (SECTION.add, SECTION.remove):
-        with pytest.raises(UnsafeEditError, match="once each"):
+        with pytest.raises(UnsafeEditError, match="must each appear once"):
             edit(text)
 
 
@@ -249,7 +249,7 @@ def test_user_defined_table_is_left_unchanged() -> None:
     text = '[mcp_servers.waggle]\ncommand = "/opt/waggle"\n'
     for edited in (TABLE.add(text), TABLE.remove(text)):
         assert edited.text == text
-        assert "left as it is" in str(edited.note)
+        assert "left unchanged" in str(edited.note)
 
 
 def test_manual_snippet_matches_generated_config() -> None:

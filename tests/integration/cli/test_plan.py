@@ -162,7 +162,7 @@ def test_invalid_lines_are_reported_and_excess_tasks_dropped(workspace: Workspac
 
 @pytest.mark.parametrize(
     ("text", "status", "expected"),
-    [("no idea", 0, "gave no tasks"), ("- half a plan", 3, "status 3")],
+    [("no idea", 0, "proposed no tasks"), ("- half a plan", 3, "status 3")],
 )
 def test_missing_or_partial_plan_is_an_error(
     workspace: Workspace, text: str, status: int, expected: str

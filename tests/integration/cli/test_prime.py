@@ -255,7 +255,7 @@ def test_lost_and_expired_claims_are_shown(world: World, space: LocalSpace) -> N
     world.clock.advance_ms(5000)
     expired, lost = get_section_lines(run_prime(world, space))["your tasks"]
     assert f'lost to "bob@{space.replica[:8]}"' in lost
-    assert expired.endswith("lapsed: take it again")
+    assert expired.endswith("claim expired: take it again")
 
 
 def test_done_task_is_shown_only_to_agents_with_a_claim(world: World, space: LocalSpace) -> None:

@@ -233,7 +233,7 @@ def test_quarantined_entries_and_missing_daemon_are_shown(workspace: Workspace) 
     text = workspace.waggle("status").out
     assert result["held"] == 1
     assert "`waggle held`" in text
-    assert "no node runs" in text
+    assert "not syncing" in text
 
 
 # --- last sync with each remote ----------------------------------------------------------------

@@ -103,9 +103,9 @@ def test_overwritten_log_ref_is_reported_and_repaired(workspace: Workspace, clon
     assert result.status == 11, "what others wrote there could not be taken"
     assert f"waggle members distrust {own[:8]}" in result.out
     result = workspace.waggle("doctor", cwd=clone)
-    assert "holds logs known here that do not verify" in result.out
+    assert "has copies of known logs that fail verification" in result.out
     result = workspace.waggle("doctor", "--remote", "origin")
-    assert "something else in place of this device's log\n         `waggle sync`" in result.out
+    assert "something other than this device's log at its ref\n         `waggle sync`" in result.out
     hook = hub / "hooks" / "pre-receive"
     hook.write_text("#!/bin/sh\nexit 1\n")
     hook.chmod(0o755)
@@ -117,7 +117,7 @@ def test_overwritten_log_ref_is_reported_and_repaired(workspace: Workspace, clon
 
     workspace.json("sync")
     assert workspace.json("status")["remotes"][0]["own"] == 1
-    assert "origin has all 1 committed entries of ours" in workspace.waggle("doctor").out
+    assert "origin has all 1 of this device's committed entries" in workspace.waggle("doctor").out
     workspace.json("sync", cwd=clone)
 
 

@@ -255,7 +255,7 @@ def test_import_cannot_release_claim_of_another_device(
     edit_queue_file(workspace.repo_root / "notes", lambda text: text.replace(row, "[seq:1] shared"))
     ran = workspace.waggle("import", "notes/QUEUE.md", "--json")
     assert ran.status == 11
-    assert "theirs to give up" in ran.object["not_read"][0]["reason"]
+    assert "only the other device's agent can release" in ran.object["not_read"][0]["reason"]
 
 
 def test_handwritten_queue_file_is_adopted(workspace: Workspace) -> None:

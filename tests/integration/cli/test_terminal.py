@@ -147,7 +147,9 @@ def test_output_to_full_disk_is_a_failure(workspace: Workspace) -> None:
     workspace.json("init")
     process = run_shell(workspace, "$waggle task add kept > /dev/full")
     assert process.returncode == 8
-    assert "output could not be written: No space left on device. It may have" in process.stderr
+    assert (
+        "cannot write the output: No space left on device. The command may have" in process.stderr
+    )
     assert "kept" in workspace.waggle("tasks").out
 
 

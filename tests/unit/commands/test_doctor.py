@@ -254,9 +254,9 @@ def test_missing_corrupt_rewound_or_unrelated_ref_is_reported(world: World) -> N
     (second,) = space.commit_journal()
     unrelated = world.git(space.repository, "commit-tree", f"{first}^{{tree}}", "-m", "x")
     cases = {
-        first: ("warning", "went back"),
-        "garbage": ("error", "no object id"),
-        unrelated: ("error", "no commit of this log"),
+        first: ("warning", "was rewound"),
+        "garbage": ("error", "does not contain an object id"),
+        unrelated: ("error", "not a commit of this log"),
     }
     for content, (severity, expected_text) in cases.items():
         path.write_text(f"{content}\n", encoding="utf-8")
@@ -330,13 +330,13 @@ def test_clock_skew_is_reported(world: World) -> None:
     assert get_diagnosis(run_doctor(world, space), "clock").severity == "note"
     world.clock.advance_ms(-DRIFT_MS_MAX)
     findings = get_diagnosis(run_doctor(world, space), "clock")
-    assert (findings.severity, "ahead of this device" in findings.what) == ("warning", True)
+    assert (findings.severity, "ahead of its clock" in findings.what) == ("warning", True)
     world.clock.now = world.START_MS
     forger = world.create_forger(space)
     forger.set_ref(forger.write_segment([forger.make_line(at=make_timestamp(world.START_MS * 2))]))
     space.discover_logs()
     findings = get_diagnosis(run_doctor(world, space), "future")
-    assert "everyone else" in findings.next_step
+    assert "all other devices" in findings.next_step
 
 
 def test_quarantined_entry_is_reported_without_its_secret(world: World) -> None:
@@ -359,7 +359,7 @@ def test_stale_or_corrupt_view_is_only_a_note(world: World) -> None:
     Path(space.view.path).write_bytes(b"garbage" * 1000)
     findings = get_diagnosis(run_doctor(world, space), "view")
     assert (findings.severity, "cannot be read" in findings.what) == ("note", True)
-    assert "Nothing needs to be done" in findings.next_step
+    assert "No action is needed" in findings.next_step
 
 
 def test_worktree_with_missing_directory_is_reported(world: World) -> None:

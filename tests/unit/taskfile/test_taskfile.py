@@ -114,7 +114,7 @@ def test_hand_written_lines_are_parsed(text: str, line: QueueLine) -> None:
         ("[priority:10] x", "[priority:10]"),
         ("[priority:high] x", "[priority:high]"),
         ("[state:lost] x", "[state:lost]"),
-        ("[depends:] x", "names nothing"),
+        ("[depends:] x", "is empty"),
         ("push [depends:1]", "before"),
         ("- [?] x", "checkbox"),
     ],
@@ -199,7 +199,7 @@ def test_invalid_line_and_its_task_are_kept() -> None:
     assert not changes.removals
     first, second = changes.refused
     assert (first.number, first.text) == (2, "- [seq:1] [priority:urgent] old")
-    assert "does not show" in second.reason
+    assert "is not listed" in second.reason
     reason = {(item.number, item.text): item.reason for item in changes.refused}
     text = HEAD + "- [seq:1] [priority:urgent] old\n- [seq:100] done long ago"
     rewritten_text = (
