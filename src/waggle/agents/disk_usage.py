@@ -116,7 +116,7 @@ def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | No
         space.refresh_view(), task, [space.replica]
     )  # includes a race that started no agent
     for run in list_runs(space.refresh_view(), task.id, space.replica):
-        tree = Worktree(folder=os.path.join(directory, run.label), base=task.body.base or "")
+        tree = Worktree(run_dir=os.path.join(directory, run.label), base=task.body.base or "")
         if run.status is None and (
             not was_removed or not _is_fully_checkpointed(space, task, run, tree)
         ):
@@ -124,10 +124,10 @@ def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | No
             return f"{run.name} is not finished: `waggle race --resume{task_option}`"
         if run.status == "paused" and task.state == "open":
             return f"{run.name} can be resumed: `waggle race --resume`"
-        if uncaptured := uncaptured_files.read_uncaptured_work(tree.folder):
+        if uncaptured := uncaptured_files.read_uncaptured_work(tree.run_dir):
             return (
                 f"{run.name}'s directory has work that is not saved elsewhere "
-                f"({'; '.join(uncaptured)}): {tree.folder}"
+                f"({'; '.join(uncaptured)}): {tree.run_dir}"
             )
         if os.path.isdir(tree.tree) and (paths := find_changed_submodules(space.repository, tree)):
             return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"

@@ -96,8 +96,8 @@ def _copy_session_files(client: str | None, tree: Worktree, session_dir: str) ->
     bytes_left = SESSION_BYTES_MAX
     for root in client_home.session_paths if client_home else ():
         # If `root` is a file, the listing is empty.
-        for path in agent_home.list_files(tree.folder, root, "") or [root]:
-            data = agent_home.read_file_start(tree.folder, path, bytes_left + 1)
+        for path in agent_home.list_files(tree.run_dir, root, "") or [root]:
+            data = agent_home.read_file_start(tree.run_dir, path, bytes_left + 1)
             if data is None:
                 continue
             bytes_left -= len(data)
@@ -114,5 +114,5 @@ def restore_session(session_dir: str, tree: Worktree) -> bool:
     for path in paths:
         data = agent_home.read_file_start(session_dir, path, SESSION_BYTES_MAX)
         if data is not None:
-            agent_home.create_if_missing(tree.folder, path, data, 0o600)
+            agent_home.create_if_missing(tree.run_dir, path, data, 0o600)
     return bool(paths)

@@ -65,7 +65,7 @@ def record_uncaptured_work(
         descriptions.append(
             f"work on other branches or in stashes: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
         )
-    path = os.path.join(tree.folder, _MARKER_FILE)
+    path = os.path.join(tree.run_dir, _MARKER_FILE)
     if descriptions:
         write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:

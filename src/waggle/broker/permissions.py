@@ -223,7 +223,7 @@ class BrokerContext(Context):
 
     def snapshot_work_tree(self, base: str) -> str:
         """Return the id of the agent's tree, excluding the files that were mounted into it."""
-        run = Worktree(folder=os.path.dirname(self.sandboxed_agent.tree), base=base)
+        run = Worktree(run_dir=os.path.dirname(self.sandboxed_agent.tree), base=base)
         return capture.snapshot_work_tree(self.repository, base, run)
 
     def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each command has its own types

@@ -148,7 +148,7 @@ def _probe_sandbox(
     directory = tempfile.mkdtemp(prefix="probe-", dir=runs_dir)
     try:
         tree, prepared = (
-            Worktree(folder=os.path.join(directory, name), base="") for name in ("run", "set-up")
+            Worktree(run_dir=os.path.join(directory, name), base="") for name in ("run", "set-up")
         )
         for path in (tree.tree, tree.home, tree.tmp, f"{prepared.tree}/lent", prepared.home):
             os.makedirs(path)

@@ -217,7 +217,7 @@ class BubblewrapSandbox:
             *("--remount-ro", "/", "--chdir", cwd, "--"),
             *(_build_socket_scope_argv() if network else self._build_port_forwarder_argv("inside")),
         ]
-        return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.folder, env=env)
+        return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.run_dir, env=env)
 
     def _build_port_forwarder_argv(self, side: Literal["outside", "inside"]) -> tuple[str, ...]:
         """Return the command that forwards the ports that tests may reach, if there are any."""
@@ -323,7 +323,7 @@ class BubblewrapSandbox:
             if n or include_new:
                 table.add_mount(mount_point, Mount(option="--ro-bind", source=path))
             else:
-                loose = _snapshot_loose_objects(path, os.path.dirname(tree.folder))
+                loose = _snapshot_loose_objects(path, os.path.dirname(tree.run_dir))
                 table.add_mount(mount_point, Mount(option="--ro-bind", source=loose))
                 table.add_mount(
                     f"{mount_point}/pack", Mount(option="--ro-bind", source=f"{path}/pack")

@@ -76,7 +76,7 @@ class CopyingSandbox:
             if path != tree.tree:
                 _replace_paths_in_files(path, path_map)
         _symlink_if_missing(
-            os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.folder}/bin/waggle"
+            os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.run_dir}/bin/waggle"
         )
         if self.is_confined:
             for path in self._list_home_paths():
@@ -111,7 +111,7 @@ class CopyingSandbox:
         }
         path = env.get("PATH") or os.defpath
         cwd = os.path.join(tree.tree, directory) if directory else tree.tree
-        env.update(PWD=cwd, PATH=f"{tree.folder}/bin{os.pathsep}{path}")
+        env.update(PWD=cwd, PATH=f"{tree.run_dir}/bin{os.pathsep}{path}")
         if broker_socket is not None:
             env[BROKER_VARIABLE] = broker_socket
         command = [_replace_paths(arg, path_map) for arg in argv]

@@ -300,7 +300,7 @@ def get_provisioned_time_ns(tree: Worktree) -> int:
 
 
 def _get_provisions_path(tree: Worktree) -> str:
-    return os.path.join(tree.folder, "lent.json")
+    return os.path.join(tree.run_dir, "lent.json")
 
 
 def list_provisionable_paths(repository: Repository) -> list[str]:

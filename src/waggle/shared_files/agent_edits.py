@@ -38,7 +38,7 @@ FileEdits = Mapping[str, tuple[Text, Text]]
 
 def save_base_copies(space: LocalSpace, worktree: Worktree) -> bool:
     """Copy a run's shared files before its agent starts, and return whether this call did so."""
-    directory = os.path.join(worktree.folder, BASE_COPIES_DIR)
+    directory = os.path.join(worktree.run_dir, BASE_COPIES_DIR)
     if os.path.exists(directory) or not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
         return False
     os.mkdir(directory)
@@ -103,7 +103,7 @@ def collect_edits(
     if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
         return {}
     shared_paths = _load_shared_paths(space)
-    before = dict(_iter_file_texts(os.path.join(worktree.folder, BASE_COPIES_DIR), shared_paths))
+    before = dict(_iter_file_texts(os.path.join(worktree.run_dir, BASE_COPIES_DIR), shared_paths))
     after = dict(_iter_file_texts(worktree.tree, shared_paths))
     deleted = [
         path

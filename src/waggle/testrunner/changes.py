@@ -205,7 +205,7 @@ class Change:
 
     def _classify_work(self, path: str) -> PathChange:
         entry = self._after.files.get(path)
-        if path_classifier.is_prose(path, self._classifier.source_folders):
+        if path_classifier.is_prose(path, self._classifier.source_dirs):
             if self._runs_doctests and self._changes_inline_tests(path):
                 return PathChange(mixed=self._before.files.get(path), is_harness=True, is_test=True)
             return PathChange(mixed=entry, is_code=path in self._classifier.searched_files)
@@ -325,7 +325,7 @@ def _build_classifier(
     added = path_classifier.find_source_dirs(after.paths - before.paths)
     if added:
         added -= {directory for path in before.paths for directory in list_parent_dirs(path)}
-    return replace(classifier, source_folders=classifier.source_folders | added)
+    return replace(classifier, source_dirs=classifier.source_dirs | added)
 
 
 def _make_paths_readable(paths: Sequence[str]) -> tuple[str, ...]:

@@ -285,7 +285,7 @@ def build_path_classifier(
     commands_by_dir = [*((parse_leading_cd(test), test) for test in tests), *scripts]
     return PathClassifier(
         paths=base_paths,
-        source_folders=path_classifier.find_source_dirs(base_paths),
+        source_dirs=path_classifier.find_source_dirs(base_paths),
         script_dependencies=script_dependencies,
         searched_files=script_deps.find_searched_files(commands_by_dir, base_paths),
         command_texts=tuple(text for _, text in commands_by_dir),

@@ -174,7 +174,7 @@ class EnvironmentCache:
         if record is None or record.sandbox != self._sandbox:
             return None
         directory = os.path.join(self._directory, record.directory, "run")
-        tree = Worktree(folder=directory, base=record.commit)
+        tree = Worktree(run_dir=directory, base=record.commit)
         return tree if os.path.exists(tree.initial_index) else None
 
     def _attach_setup(self, prepared: Worktree) -> TestEnvironment:

@@ -110,7 +110,7 @@ _HOSTING_CONFIG = re.compile(
 class PathClassifier(BaseTree, frozen=True, kw_only=True):
     """Distinguishes a candidate's work from the test harness, using facts about the base."""
 
-    source_folders: frozenset[str] = frozenset()
+    source_dirs: frozenset[str] = frozenset()
     script_dependencies: frozenset[str] = frozenset()
     """Files that the task's commands run, include or compare with (script_deps.py)."""
     searched_files: frozenset[str] = frozenset()
@@ -151,7 +151,7 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
         ):
             return True
         # Data next to source belongs to it. Elsewhere, there is no way to know what reads it.
-        return not list_parent_dirs(path).isdisjoint(self.source_folders)
+        return not list_parent_dirs(path).isdisjoint(self.source_dirs)
 
 
 def merge_manifest(path: str, base: bytes | None, candidate: bytes) -> bytes | None:

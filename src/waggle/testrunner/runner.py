@@ -279,7 +279,7 @@ async def run_in_sandbox(
     launch = env.sandbox.wrap_command(
         tree, argv, variables, network=network, exposed_paths=hidden_mounts
     )
-    process_file = f"{tree.folder}.process"
+    process_file = f"{tree.run_dir}.process"
     started = await process.start_process(
         launch.argv, cwd=launch.cwd, env=launch.env, stdin=b"", log_path=log, pid_file=process_file
     )

@@ -47,7 +47,7 @@ def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None =
     used instead of the user's.
     """
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
-        scratch = Worktree(folder=directory, base=base)
+        scratch = Worktree(run_dir=directory, base=base)
         index = run.index if run else os.path.join(repository.git_dir, "index")
         with contextlib.suppress(FileNotFoundError):  # nothing was ever staged
             shutil.copy2(index, scratch.index)  # git also uses the index's timestamp

@@ -19,7 +19,7 @@ from waggle.worktree.run_dirs import TreeGit, Worktree
 
 def is_legacy_run_dir(directory: str) -> bool:
     """Return whether `directory` is a complete run directory of an earlier version."""
-    initial_index = Worktree(folder=directory, base="").initial_index
+    initial_index = Worktree(run_dir=directory, base="").initial_index
     return any(map(os.path.exists, (f"{directory}.ready", f"{directory}/whole"))) and not (
         os.path.exists(initial_index)
     )
@@ -45,11 +45,11 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
         )
         _unregister_worktree(repository, directory)
         os.rename(directory, backup_dir)
-        os.rename(new_worktree.folder, directory)
+        os.rename(new_worktree.run_dir, directory)
         os.remove(f"{directory}.ready")
         run_dirs.remove_run_dir(backup_dir)
         return
-    tree = Worktree(folder=directory, base=base)
+    tree = Worktree(run_dir=directory, base=base)
     with contextlib.suppress(FileNotFoundError):  # no index was written yet
         os.remove(tree.index)
     TreeGit(repository, tree).run("read-tree", "--reset", base)

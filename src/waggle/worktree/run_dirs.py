@@ -24,7 +24,7 @@ import stat
 import time
 from collections.abc import Iterable, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -58,11 +58,11 @@ _DEFAULT_IDENTITY = {"user.name": "agent", "user.email": "agent@waggle.invalid"}
 class Worktree(Struct, frozen=True, kw_only=True):
     """The directories of one agent run or test run, with the commit `base` checked out."""
 
-    folder: str
+    run_dir: str = field(name="folder")
     base: str
 
     def _get_path(self, name: str) -> str:
-        return os.path.join(self.folder, name)
+        return os.path.join(self.run_dir, name)
 
     @property
     def tree(self) -> str:
@@ -126,7 +126,7 @@ class PlainGit(TreeGit):
 
     def __init__(self, repository: Repository, tree: Worktree) -> None:
         super().__init__(repository, tree)
-        self.git_dir = os.path.join(tree.folder, "plain")
+        self.git_dir = os.path.join(tree.run_dir, "plain")
         if os.path.exists(self.git_dir):
             return
         for subdir in ("refs", "objects/info", "info"):
@@ -174,7 +174,7 @@ def create_worktree(
     user's checkout, unless `plain` is set. If `lower` is another plain checkout, only the
     differences from it are written, and a sandbox shows the two as one.
     """
-    worktree = Worktree(folder=directory, base=commit)
+    worktree = Worktree(run_dir=directory, base=commit)
     for subdir in (worktree.tree, worktree.home, worktree.tmp, worktree.overlay_dir):
         os.makedirs(subdir, mode=0o700)
     settings = read_git_config(repository)
@@ -205,7 +205,7 @@ def create_worktree(
 
 def reopen_worktree(directory: str, base: str) -> Worktree | None:
     """Return the worktree that a crashed run left in `directory`, or None if it is incomplete."""
-    worktree = Worktree(folder=directory, base=base)
+    worktree = Worktree(run_dir=directory, base=base)
     if not os.path.exists(worktree.initial_index):
         return None
     reset_index(worktree)
@@ -336,7 +336,7 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
     """
     if repository.work_tree is None:
         return
-    is_plain = os.path.exists(os.path.join(worktree.folder, "plain"))
+    is_plain = os.path.exists(os.path.join(worktree.run_dir, "plain"))
     git = (PlainGit if is_plain else TreeGit)(repository, worktree)
     user_git = Git(repository.git_dir, repository.work_tree)
     changed = set(user_git.run("diff-index", "--name-only", "-z", worktree.base).split(b"\0"))

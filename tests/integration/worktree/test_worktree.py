@@ -101,7 +101,7 @@ def test_run_in_a_sparse_checkout_resumes_after_a_crash(host: Host) -> None:
     Path(tree.tree, "in", "a").write_text("2\n")
     assert list_changed_paths(host, tree) == ["in/a"]
     Path(f"{tree.index}.lock").touch()
-    assert run_dirs.reopen_worktree(tree.folder, host.base) == tree
+    assert run_dirs.reopen_worktree(tree.run_dir, host.base) == tree
     assert list_changed_paths(host, tree) == ["in/a"]
 
 
@@ -195,9 +195,9 @@ def test_run_resumes_from_its_checkpoint(host: Host) -> None:
     Path(tree.tree, "b.txt").write_text("b\n")
     saved = capture.capture_tree(find_repository(str(host.repo_root), {}), tree)
     commit = host.git("commit-tree", saved, "-p", host.base, "-m", "x")
-    assert run_dirs.reopen_worktree(tree.folder, host.base) == tree
-    run_dirs.remove_run_dir(tree.folder)
-    assert run_dirs.reopen_worktree(tree.folder, host.base) is None
+    assert run_dirs.reopen_worktree(tree.run_dir, host.base) == tree
+    run_dirs.remove_run_dir(tree.run_dir)
+    assert run_dirs.reopen_worktree(tree.run_dir, host.base) is None
     again = create_run(host, content=commit)
     assert list_changed_paths(host, again) == ["a.txt", "b.txt"]
     assert sorted(os.listdir(again.tree)) == [".git", ".gitignore", "b.txt"]
