@@ -30,6 +30,7 @@ from waggle.store.journal import Journal
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX, is_in_future
 from waggle.utils.ids import is_replica_id
 from waggle.utils.model import Model
+from waggle.utils.text import format_count
 from waggle.view import trust
 from waggle.view.trust import TrustDecision
 
@@ -262,7 +263,7 @@ class _Verifier:
             self._verify_entry(replica, link)
         if replica in self.future_entries:
             first, count = self.future_entries[replica]
-            reason = f"{count} entries have future timestamps and are deferred until then"
+            reason = f"{format_count(count, 'entry')} with future timestamps, deferred until then"
             self.report.add(replica, first, reason, "note")
         for other in chains[1:]:
             self._detect_fork(replica, chains[0], other)

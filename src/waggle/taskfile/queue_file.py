@@ -35,6 +35,7 @@ from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
 from waggle.taskfile.rows import build_task_row, collect_rows
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
+from waggle.utils.text import shorten_id
 
 HEADER_HINT = (
     "edit this file, then run `waggle import FILE`: a new `- ` line adds a task, a changed line "
@@ -199,7 +200,7 @@ def _reconstruct_snapshot(
         task, title, entry_id = matches[0]
         row = build_task_row(db, task)
         if edited:
-            _check_attributes_match(path, entry.number, line, row.line)
+            _check_attributes_match(path, entry.number, line, row)
         state = line.state if task.state != "open" else "open"
         rendered_line = structs.replace(line, title=title, state=state, tests=())
         seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
@@ -246,10 +247,10 @@ def _match_by_title(
     ]
 
 
-def _check_attributes_match(path: str, number: int, line: QueueLine, current: QueueLine) -> None:
+def _check_attributes_match(path: str, number: int, line: QueueLine, row: RenderedLine) -> None:
     """Raise `invalid` if a line could be either edited or outdated."""
     for name in ("depends", "priority", "labels"):
-        before, after = getattr(line, name), getattr(current, name)
+        before, after = getattr(line, name), getattr(row.line, name)
         if name == "depends":
             before, after = (
                 {re.sub("@.*", "", dependency) for dependency in dependencies}
@@ -261,5 +262,5 @@ def _check_attributes_match(path: str, number: int, line: QueueLine, current: Qu
                 f"line {number} of {path} differs from its task in {name}, and only the clone "
                 "that rendered the file knows whether that is an edit; nothing was changed",
                 "Import it in that clone, or make the change with `waggle task edit "
-                f"{current.seq}` and render into another directory.",
+                f"{shorten_id(row.task)}` and render into another directory.",
             )

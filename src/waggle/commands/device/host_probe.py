@@ -17,6 +17,7 @@ from waggle.errors import WaggleError
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.ledger.host_probe import HostProbe, ProbeResult, delete_scratch_refs
+from waggle.utils.text import format_count
 
 MIN_CONTENDED_PUSHES = 10
 """The number of contended pushes that a host must handle correctly to be trusted."""
@@ -59,16 +60,14 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         f"{outcome.reads} reads"
     )
     if outcome.both_won:
-        message = (
-            f"{name}: two conflicting pushes both succeeded {outcome.both_won} times ({statistics})"
-        )
+        times = format_count(outcome.both_won, "time")
+        message = f"{name}: two conflicting pushes both succeeded {times} ({statistics})"
         yield make_error(
             "trial", f"{message}: a run-once command could run twice", _MOVE_LEDGER_HINT
         )
     if outcome.vanished:
-        message = (
-            f"{name}: refs that it had accepted disappeared {outcome.vanished} times ({statistics})"
-        )
+        times = format_count(outcome.vanished, "time")
+        message = f"{name}: refs that it had accepted disappeared {times} ({statistics})"
         yield make_error("trial", f"{message}: a ledger would stop each time", _MOVE_LEDGER_HINT)
     elif outcome.late_ms:
         message = f"{name}: reads were stale by up to {outcome.late_ms / 1000:.1f} s ({statistics})"

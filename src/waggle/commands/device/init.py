@@ -120,12 +120,17 @@ class Initialised(Model, frozen=True, kw_only=True):
     """Remaining manual steps for those agents, and anything that was left unchanged."""
 
 
+_ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
+"""The text that is printed for a `Change.action`, where it differs from the JSON value."""
+
+
 def _format_init(result: Initialised) -> Iterator[str]:
     if result.replica is not None:
         status = "created" if result.created else "already exists"
         yield f"{status}: {result.store} (device {result.replica[:12]})"
     for file in result.files:
-        yield f"{file.action}: {file.path}{f' ({file.note})' if file.note else ''}"
+        action = _ACTION_LABELS.get(file.action, file.action)
+        yield f"{action}: {file.path}{f' ({file.note})' if file.note else ''}"
     yield from (f"note: {note}" for note in result.notes)
     if result.replica is None:
         return

@@ -271,7 +271,8 @@ def _format_remote(exchanged: Exchanged, report: Report) -> Iterator[str]:
         if not exchanged.takes:
             push_summary = "fetch only: waggle pushes to git's push URL"
         devices = format_count(len(exchanged.received), "device")
-        yield f"{name}: {format_count(received, 'new entry')} from {devices}; {push_summary}"
+        fetch_summary = f"{format_count(received, 'new entry')} from {devices}"
+        yield f"{name}: {fetch_summary if received else 'no new entries'}; {push_summary}"
     if exchanged.trouble is not None:
         yield f"{name}: {exchanged.trouble.kind}: {sanitize_line(exchanged.trouble.text)}"
         yield f"  {exchanged.trouble.next_step}"

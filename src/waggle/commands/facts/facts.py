@@ -121,7 +121,7 @@ def format_register(register: RegisterShape) -> Iterator[str]:
     current, *others = register.heads
     yield f"{sanitize_line(register.attribute)}: {format_fact_value(current)}"
     for head in others:
-        relation = "same" if head.value == current.value else "but"
+        relation = "agrees" if head.value == current.value else "differs"
         yield f"  {relation}: {format_fact_value(head)}"
     if register.conflict:
         yield from (f"  {line}" for line in format_conflict_help(register))

@@ -61,7 +61,7 @@ _DISPLAY_TEXTS = {
 
 def _format_stats(result: Stats) -> Iterator[str]:
     width = max(len(label) for label, _ in _DISPLAY_TEXTS.values())
-    yield f"{'':{width}}  per 1,000"
+    yield f"{'failure':{width}}  per 1,000"
     for rate in result.rates:
         label, safeguard = _DISPLAY_TEXTS[rate.what]
         share = f"{rate.per_1000:9,.1f}" if rate.of else f"{'-':>9}"

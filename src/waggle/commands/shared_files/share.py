@@ -35,6 +35,7 @@ from waggle.textmerge.merge import Text
 from waggle.utils.ids import normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
 from waggle.utils.text import (
+    format_count,
     format_epoch_ms,
     format_timestamp,
     format_truncated_list,
@@ -212,7 +213,8 @@ def _format_files(result: SharedList) -> Iterator[str]:
         return
     for row in result.files:
         reason = f": {sanitize_line(row.waits)}" if row.waits else ""
-        yield f"{sanitize_line(row.path)}  {row.state}{reason}, {row.saves} saves"
+        state = "up to date" if row.state == "same" else row.state
+        yield f"{sanitize_line(row.path)}  {state}{reason}, {format_count(row.saves, 'save')}"
     for conflict in result.twice:
         numbers, devices = (
             ", ".join(map(str, conflict.lines)),

@@ -263,13 +263,10 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
     if len(result.spread) > ROWS_MAX:
         yield f"  … {len(result.spread) - ROWS_MAX} older ranges: `waggle status --json`"
     for part in result.spread[-ROWS_MAX:]:
-        location = (
-            f"on {format_count(part.remotes, 'remote')} and "
-            f"{format_count(part.replicas, 'other device')}"
-        )
-        if not part.remotes and not part.replicas:
-            location = "only on this device"
-        yield f"  {part.first}-{part.last}: {location}"
+        counts = ((part.remotes, "remote"), (part.replicas, "other device"))
+        copies = " and ".join(format_count(count, noun) for count, noun in counts if count)
+        location = f"also on {copies}" if copies else "only on this device"
+        yield f"  entries {part.first}-{part.last}: {location}"
     if result.unsealed:
         yield f"  {result.unsealed} not in git yet (`waggle sync` commits and pushes)"
     other_counts = [
@@ -288,9 +285,7 @@ def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
     for remote in remotes[:ROWS_MAX]:
         state = f", synced {remote.synced}" if remote.synced else ""
         error = f", then {remote.trouble}: `waggle sync`" if remote.trouble else ""
-        progress = (
-            f"has {format_count(remote.own, 'local entry')}" if remote.takes else "fetch only"
-        )
+        progress = f"{format_count(remote.own, 'entry')} pushed" if remote.takes else "fetch only"
         yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}{error}"
     if len(remotes) > ROWS_MAX:
         yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"

@@ -117,7 +117,7 @@ def render(
     These files are for agents that work with files rather than commands. Files that waggle did not
     generate are left unchanged.
     """
-    folder = os.path.join(context.cwd, folder)
+    folder = context.cwd if folder == os.curdir else os.path.join(context.cwd, folder)
     if os.path.isfile(folder) or (folder.endswith(".md") and not os.path.isdir(folder)):
         return Rendered(pages=[_write_file(folder, render_queue_text(context.space, folder))])
     paths = [os.path.join(folder, name) for name in (QUEUE_FILE, FACTS_FILE, MEMBERS_FILE)]
