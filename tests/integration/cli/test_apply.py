@@ -24,15 +24,15 @@ OLD = "def add(a, b):\n    return a - b\n\n\ndef name():\n    return 'calc'\n"
 NEW = OLD.replace("a - b", "a + b")
 
 
-def publish_change(field: Workspace, agent: str, change: Callable[[Path], object]) -> str:
+def publish_change(workspace: Workspace, agent: str, change: Callable[[Path], object]) -> str:
     """Publish a working-tree change as an agent's candidate, then reset the working tree."""
-    if not (field.repo_root / ".git/waggle").exists():
-        field.json("init")
-        field.json("task", "add", "make the test pass")
-    change(field.repo_root)
-    candidate_id = field.json("publish", "--as", agent)["candidate"]["id"]
-    field.git("reset", "-q", "--hard")
-    field.git("clean", "-qffd")
+    if not (workspace.repo_root / ".git/waggle").exists():
+        workspace.json("init")
+        workspace.json("task", "add", "make the test pass")
+    change(workspace.repo_root)
+    candidate_id = workspace.json("publish", "--as", agent)["candidate"]["id"]
+    workspace.git("reset", "-q", "--hard")
+    workspace.git("clean", "-qffd")
     return str(candidate_id)
 
 
@@ -69,7 +69,7 @@ def test_diff_escapes_invisible_characters(workspace: Workspace, text: str, expe
     assert expected in printed.split("\n")
     assert "spelled out" in printed
     assert printed.replace("\n", "").isprintable()
-    assert f"+{text}" in workspace.json("diff", "ann")["diff"], "a program gets the very bytes"
+    assert f"+{text}" in workspace.json("diff", "ann")["diff"], "a pipe receives the exact bytes"
 
 
 def test_diff_shows_file_candidates(workspace: Workspace) -> None:
@@ -91,7 +91,9 @@ def test_gitattributes_cannot_hide_text_from_diff(workspace: Workspace) -> None:
     assert "+    return a + b" in output
     assert "! .gitattributes: git obeys it" in output
     workspace.json("apply")
-    assert "+    return a + b" in workspace.waggle("diff", "ann").out, "as little when it is there"
+    assert "+    return a + b" in workspace.waggle("diff", "ann").out, (
+        "the same holds if the file exists"
+    )
 
 
 def test_diff_preserves_non_utf8_bytes(workspace: Workspace) -> None:
@@ -112,7 +114,7 @@ def test_binary_file_is_summarized_unless_text_is_requested(workspace: Workspace
     output = workspace.waggle("diff", "ann").out
     assert "binary, " in output
     assert "PNG" not in output
-    assert "+evil()" in output, "a script with rubbish in it is none"
+    assert "+evil()" in output, "a script with stray bytes is not treated as binary"
     assert "PNG" in workspace.waggle("diff", "ann", "--text").out
 
 
@@ -145,13 +147,13 @@ def test_terminal_diff_uses_git_colors_and_pager(subprocess_workspace: Workspace
     )
 
 
-def run_in_terminal(field: Workspace, command: str, typed: str = "", **env: str) -> str:
+def run_in_terminal(workspace: Workspace, command: str, typed: str = "", **env: str) -> str:
     """Run `command` in a pseudo-terminal and return its output."""
     path = f"{os.path.dirname(sys.executable)}{os.pathsep}{os.environ['PATH']}"
     process = subprocess.run(
         ["script", "-qefc", command, os.devnull],
-        cwd=field.repo_root,
-        env={**field.env, "PATH": path, "TERM": "xterm", **env},
+        cwd=workspace.repo_root,
+        env={**workspace.env, "PATH": path, "TERM": "xterm", **env},
         input=typed,
         capture_output=True,
         text=True,
@@ -326,14 +328,16 @@ def test_apply_interrupted_by_kill_can_be_undone(workspace: Workspace, then: str
         [sys.executable, "-c", KILLED], cwd=workspace.repo_root, env=workspace.env, check=False
     )
     assert killed.returncode == -signal.SIGKILL
-    assert (workspace.repo_root / "calc.py").read_text() == FIX, "the control: it was half-way"
+    assert (workspace.repo_root / "calc.py").read_text() == FIX, (
+        "precondition: the apply was half done"
+    )
     if then == "apply":
         assert workspace.json("apply")["paths"] == ["calc.py", "new.py"]
     workspace.json("apply", "--undo")
     assert snapshot_files(workspace.repo_root) == before
 
 
-@pytest.mark.skipif(shutil.which("git-lfs") is None, reason="git LFS is not here")
+@pytest.mark.skipif(shutil.which("git-lfs") is None, reason="git-lfs is not installed")
 def test_missing_lfs_object_is_reported_before_any_change(workspace: Workspace) -> None:
     workspace.git("lfs", "install", "--local")
     workspace.git("remote", "add", "origin", str(workspace.directory / "nowhere"))
@@ -346,7 +350,7 @@ def test_missing_lfs_object_is_reported_before_any_change(workspace: Workspace) 
     (entry,) = workspace.json("sync", "--unpushed")["spaces"]
     command = f"git lfs push --object-id origin {name}"
     assert entry["large"] == {"files": ["w.bin"], "command": command}
-    assert workspace.json("sync")["spaces"][0]["large"] is None, "it is told once"
+    assert workspace.json("sync")["spaces"][0]["large"] is None, "the warning appears only once"
     before = snapshot_files(workspace.repo_root)
     workspace.json("apply")
     assert (workspace.repo_root / "w.bin").read_text() == "new\n" * 99
@@ -379,23 +383,23 @@ def test_applying_second_candidate_suggests_undo(workspace: Workspace) -> None:
 SUM = "def add(a, b):\n    return sum((a, b))\n"
 
 
-def commit_all(field: Workspace) -> None:
-    field.git("add", "-A")
-    field.git("commit", "-qm", "taken")
+def commit_all(workspace: Workspace) -> None:
+    workspace.git("add", "-A")
+    workspace.git("commit", "-qm", "taken")
 
 
-def edit_then_commit(field: Workspace) -> None:
-    field.write({"calc.py": f"# mine\n\n{FIX}"})
-    commit_all(field)
+def edit_then_commit(workspace: Workspace) -> None:
+    workspace.write({"calc.py": f"# mine\n\n{FIX}"})
+    commit_all(workspace)
 
 
-def commit_one_file(field: Workspace) -> None:
-    field.git("commit", "-qm", "taken", "calc.py")
+def commit_one_file(workspace: Workspace) -> None:
+    workspace.git("commit", "-qm", "taken", "calc.py")
 
 
-def commit_then_edit(field: Workspace) -> None:
-    commit_all(field)
-    field.write({"calc.py": f"{FIX}\n\n# mine\n"})
+def commit_then_edit(workspace: Workspace) -> None:
+    commit_all(workspace)
+    workspace.write({"calc.py": f"{FIX}\n\n# mine\n"})
 
 
 @pytest.mark.parametrize("since", [commit_all, edit_then_commit, commit_one_file, commit_then_edit])
@@ -472,7 +476,9 @@ def test_applying_tool_configuration_requires_yes(workspace: Workspace) -> None:
     assert "--yes" in error["next"]
     assert snapshot_files(workspace.repo_root) == before
     assert workspace.json("apply", "--yes")["obeyed"][0]["path"] == ".claude/settings.json"
-    assert workspace.json("apply")["paths"] == [], "what is there already needs no yes"
+    assert workspace.json("apply")["paths"] == [], (
+        "content that is already applied needs no confirmation"
+    )
 
 
 def test_apply_asks_for_confirmation_on_terminal(subprocess_workspace: Workspace) -> None:

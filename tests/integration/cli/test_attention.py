@@ -23,9 +23,11 @@ from waggle.state.facts import FactAssert
 __all__ = ["workspace"]
 
 
-def collect_items(field: Workspace) -> dict[str, Need]:
+def collect_items(workspace: Workspace) -> dict[str, Need]:
     """Return the items that need the user's attention, by kind."""
-    call = Context(cwd=str(field.repo_root), environ=os.environ, runtime=system.create_runtime())
+    call = Context(
+        cwd=str(workspace.repo_root), environ=os.environ, runtime=system.create_runtime()
+    )
     try:
         collected = collect_attention_items(call, list_effects_in_doubt(call))
     finally:
@@ -35,9 +37,11 @@ def collect_items(field: Workspace) -> dict[str, Need]:
     return {item.kind: item for item in items}
 
 
-def run_fixing_race(field: Workspace, *options: str) -> dict[str, Any]:
+def run_fixing_race(workspace: Workspace, *options: str) -> dict[str, Any]:
     """Run a race with an agent that fixes the bug."""
-    return field.race("--agent", f"ant={field.write_fixer('ant')}", "--test", TEST, *options).result
+    return workspace.race(
+        "--agent", f"ant={workspace.write_fixer('ant')}", "--test", TEST, *options
+    ).result
 
 
 def test_new_store_needs_no_attention(workspace: Workspace) -> None:

@@ -79,11 +79,11 @@ def test_directory_options_accumulate_and_override_environment(
     assert ran.status == 7
     agent = {**missing_repo_env, "WAGGLE_RUN": "run-1"}
     assert workspace.waggle("task", "list", cwd=workspace.repo_root, env=agent).status == 0, (
-        "it stands in its tree"
+        "the command runs in its working tree"
     )
     command = ("once", "x", "--", sys.executable, "-c", "import sys; print(sys.argv)", "-C", "y")
     ran = Workspace.waggle(workspace, *command)  # in a separate process, because it forks
-    assert "['-c', '-C', 'y']" in ran.out, "what another program is told is its own"
+    assert "['-c', '-C', 'y']" in ran.out, "options after -- belong to the other program"
 
 
 def test_mcp_server_and_python_api_use_the_directory(

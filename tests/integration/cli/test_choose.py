@@ -5,13 +5,13 @@ from __future__ import annotations
 from tests.support.race.workspace import Workspace
 
 
-def add_task(field: Workspace, *arguments: str) -> str:
-    field.json("init")
-    return str(field.json("task", "add", "name the bees", *arguments)["task"]["id"])
+def add_task(workspace: Workspace, *arguments: str) -> str:
+    workspace.json("init")
+    return str(workspace.json("task", "add", "name the bees", *arguments)["task"]["id"])
 
 
-def publish(field: Workspace, agent: str, text: str | None = None, *arguments: str) -> str:
-    output = field.json("publish", "--text", text or agent, "--as", agent, *arguments)
+def publish(workspace: Workspace, agent: str, text: str | None = None, *arguments: str) -> str:
+    output = workspace.json("publish", "--text", text or agent, "--as", agent, *arguments)
     return str(output["candidate"]["id"])
 
 
@@ -68,7 +68,7 @@ def test_blind_view_hides_authors_and_votes(workspace: Workspace) -> None:
         out = workspace.waggle(*arguments).out
         for hidden in ("ann-the-author", "by me", "secret-model", "voter-vic"):
             assert hidden not in out.replace(candidate_id, ""), (arguments, hidden)
-    assert "ann-the-author" in workspace.waggle("show").out, "the control"
+    assert "ann-the-author" in workspace.waggle("show").out, "precondition"
     workspace.json("vote", candidate_id, "--up", "--as", "wil", "--blind")
     votes = [entry for entry in workspace.entries("vote.cast") if entry.get("blind")]
     assert [vote["by"]["name"] for vote in votes] == ["wil"]
@@ -116,7 +116,7 @@ def test_electorate_first_votes_decide_and_second_winner_contests(workspace: Wor
     first, second = publish(workspace, "eve"), publish(workspace, "flo")
     workspace.json("vote", first, "--up", "--as", "stranger")
     workspace.json("vote", first, "--up", "--as", "ann")
-    assert workspace.json("choose")["status"] == "leading", "a stranger's vote decides nothing"
+    assert workspace.json("choose")["status"] == "leading", "an unlisted voter decides nothing"
     workspace.json("vote", first, "--down", "--as", "bob")
     workspace.json("vote", first, "--up", "--as", "bob")
     assert workspace.json("choose")["status"] == "leading", "a first vote is not undone"
@@ -252,7 +252,7 @@ def test_candidate_contains_only_changes_for_its_own_task(workspace: Workspace) 
     )
     files, _ = publish_edit(first, 0)
     assert files == {"both.py": expected_text(0), "new-0.py": "x"}, (
-        "published again, it is as it was"
+        "publishing again changes nothing"
     )
     files, left_out = publish_edit(second, 4, "--path", ".")
     assert (len(files), left_out) == (4, [])

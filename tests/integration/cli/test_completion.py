@@ -19,7 +19,7 @@ TITLE = "a,b\x1b[2J `rm`\n$(rm)"
 
 
 def complete(
-    field: Workspace, command_line: str, *, shell: str = "zsh", cwd: Path | None = None
+    workspace: Workspace, command_line: str, *, shell: str = "zsh", cwd: Path | None = None
 ) -> list[str]:
     """Return the completions for the last word of `command_line`."""
     environ = {
@@ -27,7 +27,7 @@ def complete(
         "COMP_WORDS": command_line,
         "COMP_CWORD": str(len(command_line.split(" ")) - 1),
     }
-    result = field.waggle(env=environ, cwd=cwd)
+    result = workspace.waggle(env=environ, cwd=cwd)
     assert result.status == 0, result
     assert result.err == ""
     return result.out.splitlines()[1::3]
@@ -127,14 +127,14 @@ def test_completion_script_is_valid_for_its_shell(workspace: Workspace, shell: s
     assert COMPLETION_VARIABLE in result.out
     program = shutil.which(shell)
     if program is None:
-        pytest.skip(f"{shell} is not here")
+        pytest.skip(f"{shell} is not installed")
     subprocess.run([program, "-n"], input=result.out, text=True, check=True)
 
 
 def test_bash_completes_through_generated_script(subprocess_workspace: Workspace) -> None:
     bash = shutil.which("bash")
     if bash is None:
-        pytest.skip("bash is not here")
+        pytest.skip("bash is not installed")
     subprocess_workspace.waggle("init")
     added = subprocess_workspace.waggle("task", "add", "the parser", "--json").object["task"]["id"]
     subprocess_workspace.waggle("tasks")

@@ -121,7 +121,7 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
             "answers": 0,
     }  # fmt: skip
     assert (names["codex"]["cost_microusd"], names["codex"]["unpriced"]) == (None, 1)
-    assert names["old"]["accepted"] == 1, "a race's result is accepted where its exams pass"
+    assert names["old"]["accepted"] == 1, "a race's candidate is accepted if its tests pass"
     assert len(shown["nights"]) == 1
     assert workspace.json("cost", first)["total"]["cost_microusd"] == 1_500_000
     assert workspace.json("cost", "--since", "2100-01-01")["total"]["runs"] == 0

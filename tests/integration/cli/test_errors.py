@@ -29,15 +29,15 @@ def test_every_command_suggests_init_without_a_store(
     status, error = workspace.expect_error(*arguments)
     assert (status, error["code"]) == (7, "not_initialised")
     assert "waggle init" in error["next"]
-    assert not (workspace.repo_root / ".git" / "waggle").exists(), "asking makes no store"
+    assert not (workspace.repo_root / ".git" / "waggle").exists(), "a read does not create a store"
 
 
-def create_other_store(field: Workspace) -> None:
+def create_other_store(workspace: Workspace) -> None:
     """Create a store in another repository, so that an operator key exists."""
-    other_repo = field.directory / "elsewhere"
+    other_repo = workspace.directory / "elsewhere"
     other_repo.mkdir()
-    field.git("init", "-q", cwd=other_repo)
-    field.json("init", cwd=other_repo)
+    workspace.git("init", "-q", cwd=other_repo)
+    workspace.json("init", cwd=other_repo)
 
 
 def test_outside_a_repository(workspace: Workspace) -> None:
@@ -146,7 +146,7 @@ def test_every_refusal_has_its_code_and_status(workspace: Workspace) -> None:
         assert error["message"]
         assert error["next"]
     assert len(workspace.json("log", "--limit", "0")["entries"]) == count, (
-        "a refusal wrote something"
+        "a refused command wrote something"
     )
     assert "`waggle held`" in workspace.expect_error("release", "abcdef")[1]["next"]
 
@@ -248,7 +248,7 @@ def test_invalid_settings_error_names_the_file(workspace: Workspace) -> None:
     assert "config.toml" in error["message"]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+@pytest.mark.skipif(os.geteuid() != 0, reason="changing file ownership requires root")
 def test_repository_of_another_user_requires_safe_directory(workspace: Workspace) -> None:
     """Its config can name programs, which anyone who can write it could run as the reader."""
     workspace.json("init")

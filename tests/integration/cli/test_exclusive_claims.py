@@ -32,9 +32,9 @@ def other_clone(workspace: Workspace) -> Path:
 
 
 def take_exclusive(
-    field: Workspace, *arguments: str, cwd: Path | None = None, status: int = 0
+    workspace: Workspace, *arguments: str, cwd: Path | None = None, status: int = 0
 ) -> str:
-    taken = field.json("task", "take", *arguments, "--exclusive", cwd=cwd, status=status)
+    taken = workspace.json("task", "take", *arguments, "--exclusive", cwd=cwd, status=status)
     assert taken["claimed"] is taken["exclusive"] is (status == 0)
     return str(taken["task"]["id"])
 
@@ -98,9 +98,9 @@ def test_devices_order_equal_tasks_differently(workspace: Workspace, other_clone
     assert workspace.json("task", "take", cwd=other_clone)["task"]["id"].startswith(there[1])
 
 
-def list_ready_tasks(field: Workspace, cwd: Path) -> list[str]:
+def list_ready_tasks(workspace: Workspace, cwd: Path) -> list[str]:
     """Return the tasks that `prime` offers to an agent, in order."""
-    sections = field.json("prime", cwd=cwd)["sections"]
+    sections = workspace.json("prime", cwd=cwd)["sections"]
     lines = next(section["lines"] for section in sections if section["name"] == "ready to take")
     return [line[:8] for line in lines]
 
@@ -112,4 +112,4 @@ def test_copied_store_does_not_inherit_claims(workspace: Workspace, other_clone:
     first = take_exclusive(workspace, cwd=other_clone)
     assert take_exclusive(workspace, first, cwd=copy, status=TAKEN) == first
     assert take_exclusive(workspace, cwd=copy) != first
-    assert take_exclusive(workspace, first, cwd=other_clone) == first, "who has it renews it"
+    assert take_exclusive(workspace, first, cwd=other_clone) == first, "the holder renews the claim"

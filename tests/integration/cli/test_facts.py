@@ -25,25 +25,25 @@ def fact_store(workspace: Workspace) -> Workspace:
     return workspace
 
 
-def add_host_fact(field: Workspace, agent: str, value: str, *arguments: str) -> dict[str, Any]:
-    return field.json("fact", "add", "db", "host", value, "--as", agent, *arguments)
+def add_host_fact(workspace: Workspace, agent: str, value: str, *arguments: str) -> dict[str, Any]:
+    return workspace.json("fact", "add", "db", "host", value, "--as", agent, *arguments)
 
 
-def get_host_register(field: Workspace, *arguments: str) -> dict[str, Any]:
+def get_host_register(workspace: Workspace, *arguments: str) -> dict[str, Any]:
     """Return the single register that `fact get db host` prints."""
-    (register,) = field.json("fact", "get", "db", "host", *arguments)["registers"]
+    (register,) = workspace.json("fact", "get", "db", "host", *arguments)["registers"]
     assert set(register) == REGISTER
     return dict(register)
 
 
-def list_host_values(field: Workspace) -> list[tuple[str, str | None]]:
+def list_host_values(workspace: Workspace) -> list[tuple[str, str | None]]:
     """Return the current (agent, value) pairs, newest first."""
-    heads = get_host_register(field)["heads"]
+    heads = get_host_register(workspace)["heads"]
     return [(head["by"].partition("/")[2], head["value"]) for head in heads]
 
 
-def expect_error(field: Workspace, *arguments: str) -> dict[str, Any]:
-    ran = field.waggle(*arguments, "--json")
+def expect_error(workspace: Workspace, *arguments: str) -> dict[str, Any]:
+    ran = workspace.waggle(*arguments, "--json")
     assert ran.status != 0, ran
     return dict(ran.object["error"])
 
@@ -262,8 +262,8 @@ def format_fact_line(entity: str, value: object, **extra: str) -> str:
     return json.dumps({"entity": entity, "attribute": "is", "value": value, **extra})
 
 
-def export_current_facts(field: Workspace) -> list[tuple[str, str, str, str | None]]:
-    facts = field.json("fact", "export")["facts"]
+def export_current_facts(workspace: Workspace) -> list[tuple[str, str, str, str | None]]:
+    facts = workspace.json("fact", "export")["facts"]
     return [
         (item["entity"], item["attribute"], item["value"], item.get("source")) for item in facts
     ]

@@ -37,17 +37,17 @@ finally:
 class Ballot:
     """A store with one candidate that can be reset, so that both paths vote from one state."""
 
-    def __init__(self, field: Workspace) -> None:
-        self.field = field
-        self.store = field.repo_root / ".git" / "waggle"
-        self.saved = field.directory / "saved"
-        field.json("init")
-        with field.space() as space:
+    def __init__(self, workspace: Workspace) -> None:
+        self.field = workspace
+        self.store = workspace.repo_root / ".git" / "waggle"
+        self.saved = workspace.directory / "saved"
+        workspace.json("init")
+        with workspace.space() as space:
             ann = waggle.Agent(name="ann")
             task = space.append(Draft(body=TaskAdd(title="x")), ann).id
             body = Candidate(task=task, result="00" * 16, size=1)
             self.candidate = space.append(Draft(body=body), ann).id
-            assert space.refresh_view(), "the view is folded, as after any look at the candidate"
+            assert space.refresh_view(), "the view is up to date, as after any read"
 
     def read_log_lines(self) -> list[tuple[int, bytes]]:
         """Return each entry's sequence number and line, without the timestamp."""
@@ -213,14 +213,14 @@ def test_prefix_that_may_match_unfolded_entry_uses_full_command(
         many = [entry.id for entry in space.append_all([Draft(body=body)] * 600, ann)]
         prefix_counts = Counter(entry[:4] for entry in [*many, ballot.candidate])
         unique_by_prefix = {entry[:4]: entry for entry in many if prefix_counts[entry[:4]] == 1}
-        assert space.refresh_view(), "the view knows the candidates, and not what comes now"
+        assert space.refresh_view(), "the view has the candidates but not the later entries"
         twin = ""
         while twin not in unique_by_prefix:
             added = space.append_all([Draft(body=TaskAdd(title="x"))] * 200, ann)
             twin = next((entry.id[:4] for entry in added if entry.id[:4] in unique_by_prefix), "")
     assert fast_vote.try_fast_vote([twin, "--up"]) is None
     assert fast_vote.try_fast_vote([unique_by_prefix[twin], "--up"]) == 0, (
-        "a whole id is unique all the same"
+        "a full id is always unique"
     )
 
 

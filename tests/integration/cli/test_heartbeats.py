@@ -29,8 +29,8 @@ def team(workspace: Workspace) -> Workspace:
     return workspace
 
 
-def list_agents(field: Workspace) -> dict[str, dict[str, Any]]:
-    return {entry["name"]: entry for entry in field.json("members")["agents"]}
+def list_agents(workspace: Workspace) -> dict[str, dict[str, Any]]:
+    return {entry["name"]: entry for entry in workspace.json("members")["agents"]}
 
 
 def test_agent_joins_sends_heartbeat_and_leaves(team: Workspace) -> None:
@@ -45,7 +45,7 @@ def test_agent_joins_sends_heartbeat_and_leaves(team: Workspace) -> None:
     assert (ann["session"], ann["model"], ann["roles"]) == ("s1", "m1", ["build", "deploy"])
     assert ann["lease"] == 600
     assert ann["level"] == 0
-    assert ann["phi"] is None, "no node runs"
+    assert ann["phi"] is None, "no sync daemon is running"
     team.json("leave", "--as", "ann", "--reason", "done")
     ann = list_agents(team)["ann"]
     assert (ann["state"], ann["reason"], ann["note"]) == ("left", "done", "")
@@ -86,7 +86,7 @@ def test_automatic_rejoin_keeps_roles_and_lease(team: Workspace) -> None:
 def test_lost_heartbeat_file_does_not_cause_second_join(team: Workspace) -> None:
     team.json("join", "--lease", "900", "--as", "ann")
     (team.repo_root / ".git" / "waggle" / "beats" / "main.db").unlink()
-    assert list_agents(team)["ann"]["state"] == "alive", "its join is a sign of life"
+    assert list_agents(team)["ann"]["state"] == "alive", "joining counts as a heartbeat"
     heartbeat = team.json("beat", "--as", "ann")
     assert heartbeat["joined"] is None
     assert list_agents(team)["ann"]["lease"] == 900
@@ -129,7 +129,7 @@ def test_members_shows_agents_under_their_replica(team: Workspace) -> None:
     out = team.waggle("members").out
     replica, ann, bob = out.splitlines()
     assert "(this device)" in replica
-    assert "cat" in replica, "who never joined is shown as before"
+    assert "cat" in replica, "an agent that never joined is unaffected"
     assert "ann: alive since" in ann
     assert "roles build: at" in ann
     assert "bob: left since" in bob

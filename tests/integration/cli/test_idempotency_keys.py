@@ -86,8 +86,8 @@ def ids(workspace: Workspace) -> dict[str, str]:
     return created
 
 
-def count_entries(field: Workspace) -> int:
-    return len(field.json("log", "--limit", "0")["entries"])
+def count_entries(workspace: Workspace) -> int:
+    return len(workspace.json("log", "--limit", "0")["entries"])
 
 
 def strip_volatile_fields(result: Any) -> Any:  # noqa: ANN401 - any JSON value

@@ -38,8 +38,8 @@ def forger(workspace: Workspace) -> Iterator[Forger]:
         yield forger
 
 
-def list_titles(field: Workspace) -> list[str]:
-    return sorted(task["title"] for task in field.json("tasks")["tasks"])
+def list_titles(workspace: Workspace) -> list[str]:
+    return sorted(task["title"] for task in workspace.json("tasks")["tasks"])
 
 
 def test_members_are_listed_and_distrusted_and_trusted_again(

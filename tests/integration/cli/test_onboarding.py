@@ -398,26 +398,26 @@ def test_a_link_within_the_repository_is_followed_and_kept(workspace: Workspace)
     assert (workspace.repo_root / "AGENTS.md").read_text().count("waggle:begin") == 1
 
 
-def link_outside_repository(field: Workspace) -> Path:
-    target = field.repo_root.parent / "elsewhere.json"
+def link_outside_repository(workspace: Workspace) -> Path:
+    target = workspace.repo_root.parent / "elsewhere.json"
     target.write_text("{}")
-    (field.repo_root / ".mcp.json").symlink_to(target)
+    (workspace.repo_root / ".mcp.json").symlink_to(target)
     return target
 
 
-def link_into_git_dir(field: Workspace) -> Path:
-    (field.repo_root / ".mcp.json").symlink_to(field.repo_root / ".git" / "config")
-    return field.repo_root / ".git" / "config"
+def link_into_git_dir(workspace: Workspace) -> Path:
+    (workspace.repo_root / ".mcp.json").symlink_to(workspace.repo_root / ".git" / "config")
+    return workspace.repo_root / ".git" / "config"
 
 
-def write_invalid_json(field: Workspace) -> Path:
-    (field.repo_root / ".mcp.json").write_text("{ mcpServers: yes }")
-    return field.repo_root / ".mcp.json"
+def write_invalid_json(workspace: Workspace) -> Path:
+    (workspace.repo_root / ".mcp.json").write_text("{ mcpServers: yes }")
+    return workspace.repo_root / ".mcp.json"
 
 
-def write_invalid_utf8(field: Workspace) -> Path:
-    (field.repo_root / ".mcp.json").write_bytes(b"{\xff}")
-    return field.repo_root / ".mcp.json"
+def write_invalid_utf8(workspace: Workspace) -> Path:
+    (workspace.repo_root / ".mcp.json").write_bytes(b"{\xff}")
+    return workspace.repo_root / ".mcp.json"
 
 
 @pytest.mark.parametrize(
@@ -432,11 +432,11 @@ def test_refusal_changes_nothing_and_gives_a_hint(
     assert result.status == 2, result
     assert "mcpServers" in result.object["error"]["next"]
     assert path.read_bytes() == before
-    assert not (workspace.repo_root / ".gemini").exists(), "a refusal of one file refuses all"
+    assert not (workspace.repo_root / ".gemini").exists(), "if one file is refused, none is written"
 
 
 def test_unwritable_directory_gives_clear_error(workspace: Workspace) -> None:
-    (workspace.repo_root / ".cursor").write_text("a file where a folder has to be")
+    (workspace.repo_root / ".cursor").write_text("a file in place of a directory")
     result = workspace.waggle("init", "--agent", "cursor", "--json")
     assert result.status == 7, result
     assert ".cursor" in result.object["error"]["message"]

@@ -33,12 +33,12 @@ def test_unprotected_key_gets_passphrase_on_first_terminal_use(
 ) -> None:
     public = operator_key.ensure_public_key(environ, SEED)
     assert operator_key.derive_public_key(operator_key.load_private_key(environ)) == public, (
-        "scripts go on"
+        "scripts are not prompted"
     )
     assert (
         operator_key.derive_public_key(operator_key.load_private_key(environ, reply_with("")))
         == public
-    ), "not now"
+    ), "an empty passphrase skips the step"
     assert (
         operator_key.derive_public_key(
             operator_key.load_private_key(environ, reply_with("a bee", "a bee"))
@@ -120,8 +120,8 @@ def test_ssh_keygen_can_read_the_key(environ: dict[str, str]) -> None:
 def test_passphrase_is_read_from_terminal_without_echo(environ: dict[str, str]) -> None:
     public = operator_key.ensure_public_key(environ, SEED)
     code = (
-        "import os\nfrom waggle.store import operator_key as operator\n"
-        "print('as', operator.public(operator.load(os.environ)))"
+        "import os\nfrom waggle.store import operator_key\n"
+        "print('as', operator_key.derive_public_key(operator_key.load_private_key(os.environ)))"
     )
     pid, terminal = pty.fork()
     if pid == 0:

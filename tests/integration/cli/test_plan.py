@@ -25,20 +25,24 @@ It has three tasks.
 """
 
 
-def create_planner(field: Workspace, text: str, extra_code: str = "") -> str:
+def create_planner(workspace: Workspace, text: str, extra_code: str = "") -> str:
     """Return an agent that checks for its goal and the project, then prints a plan."""
     checks = "import os, sys\nasked = sys.stdin.read()\nassert os.path.exists('calc.py')\n"
-    return field.write_agent(
+    return workspace.write_agent(
         "planner", f"{checks}assert 'a price list' in asked\n{extra_code}print({text!r})\n"
     )
 
 
-def list_proposed_titles(field: Workspace, agent: str) -> list[str]:
-    return [item["title"] for item in field.json("plan", "a price list", "--agent", agent)["tasks"]]
+def list_proposed_titles(workspace: Workspace, agent: str) -> list[str]:
+    return [
+        item["title"] for item in workspace.json("plan", "a price list", "--agent", agent)["tasks"]
+    ]
 
 
-def get_open_tasks_by_title(field: Workspace) -> dict[str, dict[str, Any]]:
-    return {item["title"]: item for item in field.json("task", "list", "--state", "open")["tasks"]}
+def get_open_tasks_by_title(workspace: Workspace) -> dict[str, dict[str, Any]]:
+    return {
+        item["title"]: item for item in workspace.json("task", "list", "--state", "open")["tasks"]
+    }
 
 
 def test_plan_is_shown_and_added_by_the_suggested_command(workspace: Workspace) -> None:
@@ -204,4 +208,4 @@ def test_terminal_prompt_accepts_all_or_selected_tasks(
     result = get_open_tasks_by_title(workspace)
     assert len(result) == taken, shown
     if taken == 2:
-        assert result["print the list"]["blockers"] == 1, "it waits for none that is not wanted"
+        assert result["print the list"]["blockers"] == 1, "it does not depend on a rejected task"

@@ -89,7 +89,7 @@ ALPHABETS = (
 
 @pytest.mark.parametrize("name", ["o200k_base", "cl100k_base"])
 def test_estimate_is_an_upper_bound_for_real_tokenizers(name: str) -> None:
-    tokenizer = pytest.importorskip("bpe_openai", reason="bpe-openai, of the group dev, is missing")
+    tokenizer = pytest.importorskip("bpe_openai", reason="bpe-openai (dev group) is not installed")
     encoding = tokenizer.get_encoding(name)
     draw = random.Random(7)
     for alphabet in ALPHABETS:
@@ -124,7 +124,7 @@ def test_a_greater_budget_shows_no_less(sections: list[Section], budget: int, mo
 @example("read \ufe01\U000e0101 this", 50)
 def test_untrusted_text_stays_within_one_pair_of_quotes(text: str, size: int) -> None:
     data = quote_untrusted(text, size)
-    assert data == escape_invisible(data), "no agent obeys what no person sees"
+    assert data == escape_invisible(data), "invisible characters must not reach an agent"
     assert data.count('"') == 2
     assert data.startswith('"')
     assert data.endswith('"')
@@ -183,7 +183,9 @@ def test_new_clone_is_advised_to_sync_first(world: World, space: LocalSpace) -> 
     space.objects.git.run_text("remote", "add", "origin", "../another")
     assert run_prime(world, space).next == ["waggle sync", "waggle join"]
     append_entry(space, Join(lease=600))
-    assert run_prime(world, space).next == ["waggle task add TITLE"], "nobody asked for a sync yet"
+    assert run_prime(world, space).next == ["waggle task add TITLE"], (
+        "no sync has been requested yet"
+    )
 
 
 def test_stale_sync_is_advised_again(world: World, space: LocalSpace) -> None:
@@ -229,7 +231,7 @@ def test_agent_sees_its_claimed_task_and_checkpoint(world: World, space: LocalSp
     own, other = run_prime(world, space), run_prime(world, space, "bob")
     (line,) = get_section_lines(own)["your tasks"]
     assert line.startswith(f'{task[:8]} "the parser": yours until 2026-01-01 00:10')
-    assert line.endswith(f'commit {"a" * 12} of "ann@{space.replica[:8]}" "half done"')
+    assert line.endswith(f'commit {"a" * 12} by "ann@{space.replica[:8]}" "half done"')
     assert f"waggle task show {task[:8]}" in own.next
     assert "your tasks" not in get_section_lines(other)
     assert "ready to take" not in get_section_lines(other)
@@ -241,7 +243,21 @@ def test_ready_task_shows_checkpoint_of_previous_agent(world: World, space: Loca
     append_entry(space, Checkpoint(task=task, run="bob", commit="b" * 40, n=1, size=3), BOB)
     world.clock.advance_ms(5000)
     (line,) = get_section_lines(run_prime(world, space))["ready to take"]
-    assert line.endswith(f'last checkpoint: commit {"b" * 12} of "bob@{space.replica[:8]}"')
+    assert line.endswith(f'last checkpoint: commit {"b" * 12} by "bob@{space.replica[:8]}"')
+
+
+def test_section_names_are_stable_in_json(world: World, space: LocalSpace) -> None:
+    """Programs select sections by name, so only the text output may reword one."""
+    dropped = append_entry(space, TaskAdd(title="dropped"))
+    append_entry(space, TaskAdd(title="blocked", depends=(dropped,)))
+    append_entry(space, TaskEdit(task=dropped, over=(dropped,), state="dropped"))
+    append_entry(space, TaskAdd(title="ready"))
+    append_entry(space, TaskClaim(task=append_entry(space, TaskAdd(title="mine")), lease_s=600))
+    append_entry(space, FactAssert(entity="hive", attribute="size", value="9"))
+    briefing = run_prime(world, space)
+    names = [section.name for section in briefing.sections]
+    assert names == ["your tasks", "ready to take", "waiting without end", "latest facts"]
+    assert "permanently blocked:" in prime.show(briefing)
 
 
 def test_lost_and_expired_claims_are_shown(world: World, space: LocalSpace) -> None:
@@ -282,7 +298,9 @@ def test_candidates_are_shown_until_they_have_the_agents_vote(
     assert get_section_lines(briefing)[name] == (f'{new[:8]} for task {task[:8]} "one"',)
     assert f"waggle show {task[:8]} --blind" in briefing.next
     append_entry(space, Vote(candidate=new, score=100), BOB)
-    assert name in get_section_lines(run_prime(world, space)), "an author's vote is not ours"
+    assert name in get_section_lines(run_prime(world, space)), (
+        "the author's vote is not the caller's"
+    )
     append_entry(space, Vote(candidate=new, score=100))
     assert name not in get_section_lines(run_prime(world, space))
 
@@ -296,7 +314,7 @@ def test_conflicts_and_facts_are_shown(world: World, space: LocalSpace) -> None:
     briefing = get_section_lines(run_prime(world, space))
     assert briefing["facts in conflict"] == ('"db" "port": "right" or "left"',)
     assert briefing["tasks in conflict"] == (f'{task[:8]} "right": 1 fields',)
-    assert briefing["latest facts"] == ('"db" "host": "h1"',), "each is told once"
+    assert briefing["latest facts"] == ('"db" "host": "h1"',), "each item is listed once"
 
 
 def test_other_agents_are_shown_while_alive(world: World, space: LocalSpace) -> None:

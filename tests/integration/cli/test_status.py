@@ -266,7 +266,7 @@ def test_truncated_sync_record_is_ignored(tmp_path: Path) -> None:
 
 
 def test_unwritable_sync_record_is_not_an_error(tmp_path: Path) -> None:
-    (tmp_path / REMOTE_STATUS_DIR).write_text("a file where a folder has to be")
+    (tmp_path / REMOTE_STATUS_DIR).write_text("a file in place of a directory")
     save_remote_statuses(str(tmp_path), "main", make_remote_status(1000))
     assert (tmp_path / REMOTE_STATUS_DIR).is_file()
 

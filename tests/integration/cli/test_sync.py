@@ -26,8 +26,8 @@ def list_synced_spaces(synced: dict[str, Any]) -> list[str]:
     return [item["report"]["space"] for item in synced["spaces"]]
 
 
-def list_titles(field: Workspace, cwd: Path, space: str) -> list[str]:
-    shown = field.json("tasks", "--space", space, cwd=cwd)["tasks"]
+def list_titles(workspace: Workspace, cwd: Path, space: str) -> list[str]:
+    shown = workspace.json("tasks", "--space", space, cwd=cwd)["tasks"]
     return [task["title"] for task in shown]
 
 
@@ -36,7 +36,7 @@ def test_sync_covers_every_local_space(workspace: Workspace, clone: Path) -> Non
     workspace.json("task", "add", "read", "--space", "reviews")
     assert list_synced_spaces(workspace.json("sync")) == ["main", "reviews"]
     assert list_synced_spaces(workspace.json("sync", cwd=clone)) == ["main"], (
-        "nothing of reviews is here yet"
+        "the reviews space has not been fetched yet"
     )
     assert list_titles(workspace, clone, "reviews") == []
     assert list_synced_spaces(workspace.json("sync", "--space", "reviews", cwd=clone)) == [
@@ -100,7 +100,7 @@ def test_overwritten_log_ref_is_reported_and_repaired(workspace: Workspace, clon
     git(hub, "update-ref", f"refs/waggle/main/{own}", "refs/heads/main")
 
     result = workspace.waggle("sync", cwd=clone)
-    assert result.status == 11, "what others wrote there could not be taken"
+    assert result.status == 11, "the other devices' logs could not be accepted"
     assert f"waggle members distrust {own[:8]}" in result.out
     result = workspace.waggle("doctor", cwd=clone)
     assert "has copies of known logs that fail verification" in result.out
@@ -111,7 +111,7 @@ def test_overwritten_log_ref_is_reported_and_repaired(workspace: Workspace, clon
     hook.chmod(0o755)
     assert workspace.waggle("sync").status == 11
     assert workspace.json("status")["remotes"][0]["own"] == 0, (
-        "what a commit says of itself is no log"
+        "an unverified commit does not count as the log"
     )
     hook.unlink()
 

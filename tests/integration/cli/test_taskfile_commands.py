@@ -28,8 +28,8 @@ def notes(workspace: Workspace) -> Path:
     return workspace.repo_root / "notes"
 
 
-def render(field: Workspace) -> dict[str, bool]:
-    pages = field.json("render", "notes")["pages"]
+def render(workspace: Workspace) -> dict[str, bool]:
+    pages = workspace.json("render", "notes")["pages"]
     return {os.path.basename(item["path"]): item["written"] for item in pages}
 
 
@@ -43,12 +43,12 @@ def edit_queue_file(directory: Path, transform: Callable[[str], str]) -> None:
     path.write_text(transform(path.read_text()))
 
 
-def import_file(field: Workspace, path: str = "notes/QUEUE.md") -> dict[str, Any]:
-    return field.json("import", path)
+def import_file(workspace: Workspace, path: str = "notes/QUEUE.md") -> dict[str, Any]:
+    return workspace.json("import", path)
 
 
-def list_titles(field: Workspace, *arguments: str) -> list[str]:
-    return sorted(item["title"] for item in field.json("task", "list", *arguments)["tasks"])
+def list_titles(workspace: Workspace, *arguments: str) -> list[str]:
+    return sorted(item["title"] for item in workspace.json("task", "list", *arguments)["tasks"])
 
 
 def test_the_queue_has_a_line_for_each_open_task(notes: Path) -> None:
@@ -87,7 +87,7 @@ def test_edits_of_the_queue_become_entries(workspace: Workspace, notes: Path) ->
     shown = workspace.json("task", "show", imported["added"][0])
     assert shown["task"]["holder"].endswith("/deploy")
     numbers = [row.split("]")[0] for row in read_queue_lines(notes)]
-    assert numbers == ["[seq:2", "[seq:4"], "the page shows the state as it is now"
+    assert numbers == ["[seq:2", "[seq:4"], "the file shows the current state"
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_concurrent_changes_are_kept_alongside_file_edits(
     workspace.json("task", "add", "came meanwhile")
     import_file(workspace)
     assert "came meanwhile" in list_titles(workspace), (
-        "a task that the page never showed is none to remove"
+        "a task that the file never listed is not removed"
     )
     (conflict,) = workspace.json("task", "show", task)["conflicts"]
     assert {item["value"] for item in conflict["values"]} == {"clean up well", "clean up now"}
@@ -278,18 +278,18 @@ def test_handwritten_queue_file_is_adopted(workspace: Workspace) -> None:
 
 def test_nested_text_becomes_part_of_the_prompt(workspace: Workspace) -> None:
     workspace.json("init")
-    text = "- mend it\n  - only on Safari\n  - [ ] test it\n\n  As Ann said.\n- rest\n"
+    text = "- fix it\n  - only on Safari\n  - [ ] test it\n\n  As Ann said.\n- rest\n"
     (workspace.repo_root / "QUEUE.md").write_text(text)
     added = workspace.json("import")["added"]
 
     def read_prompts() -> set[str]:
         return {workspace.json("show", task)["prompt"] for task in added}
 
-    first_prompt = "mend it\n\nBelow it in the list stands:\n\n- only on Safari\n\nAs Ann said."
+    first_prompt = "fix it\n\nBelow it in the list stands:\n\n- only on Safari\n\nAs Ann said."
     assert read_prompts() == {first_prompt, "test it", "rest"}
     edit_queue_file(
         workspace.repo_root,
-        lambda text: text.replace("mend it", "mend all").replace("Safari", "iOS"),
+        lambda text: text.replace("fix it", "fix all").replace("Safari", "iOS"),
     )
     assert len(import_file(workspace, "QUEUE.md")["edited"]) == 1
     assert read_prompts() == {

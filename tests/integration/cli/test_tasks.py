@@ -11,12 +11,12 @@ from tests.support.race.workspace import Workspace
 TAKEN = 13
 
 
-def add_task(field: Workspace, title: str, *arguments: str, cwd: Path | None = None) -> str:
-    return str(field.json("task", "add", title, *arguments, cwd=cwd)["task"]["id"])
+def add_task(workspace: Workspace, title: str, *arguments: str, cwd: Path | None = None) -> str:
+    return str(workspace.json("task", "add", title, *arguments, cwd=cwd)["task"]["id"])
 
 
-def list_ready_titles(field: Workspace, *arguments: str, cwd: Path | None = None) -> list[str]:
-    return [item["title"] for item in field.json("task", "ready", *arguments, cwd=cwd)["tasks"]]
+def list_ready_titles(workspace: Workspace, *arguments: str, cwd: Path | None = None) -> list[str]:
+    return [item["title"] for item in workspace.json("task", "ready", *arguments, cwd=cwd)["tasks"]]
 
 
 def list_conflicting_values(shown: dict[str, Any], name: str) -> list[str]:
@@ -148,7 +148,7 @@ def test_concurrent_edits_in_one_store_conflict_until_superseded(task_store: Wor
     assert list_conflicting_values(written, "title") == ["count the bees", "name all bees"]
     again = task_store.json("task", "edit", task, "--title", "count them", "--as", "bob")
     assert list_conflicting_values(again, "title") == ["count them", "name all bees"], (
-        "one's own is superseded"
+        "the writer's own value is superseded"
     )
     listed = task_store.json("task", "list", "--conflicts")["tasks"]
     assert [item["conflicts"] for item in listed] == [["title"]]
@@ -318,7 +318,9 @@ def test_similar_open_tasks_are_pointed_out(task_store: Workspace) -> None:
     assert [item["id"] for item in added["similar"]] == [first]
     task_store.json("task", "done", first)
     again = task_store.json("task", "add", "the parser accepts comments")["similar"]
-    assert [item["id"] for item in again] == [added["task"]["id"]], "what is done is not open work"
+    assert [item["id"] for item in again] == [added["task"]["id"]], (
+        "done tasks are not listed as open"
+    )
 
 
 # --- claims --------------------------------------------------------------------------------------
@@ -373,9 +375,9 @@ def clones(task_store: Workspace) -> tuple[Path, Path]:
     return task_store.repo_root, other
 
 
-def sync(field: Workspace, *places: Path) -> None:
+def sync(workspace: Workspace, *places: Path) -> None:
     for place in places:
-        field.json("sync", cwd=place)
+        workspace.json("sync", cwd=place)
 
 
 def test_concurrent_claims_converge_on_the_same_holder(
@@ -388,12 +390,12 @@ def test_concurrent_claims_converge_on_the_same_holder(
         task_store.json("task", "take", task, "--as", name, cwd=place)
         for name, place in (("ann", here), ("bob", there))
     ]
-    assert [item["claimed"] for item in claims] == [True, True], "neither could know"
+    assert [item["claimed"] for item in claims] == [True, True], "neither device had seen the other"
     sync(task_store, here, there, here)
     holders = {
         task_store.json("task", "show", task, cwd=place)["task"]["holder"] for place in clones
     }
-    assert holders == {claims[0]["holder"]}, "the earlier one, everywhere"
+    assert holders == {claims[0]["holder"]}, "the earlier claim wins on every device"
     lost = task_store.json("task", "ready", cwd=there, env={"WAGGLE_AGENT": "bob"})
     assert [item["to"] for item in lost["lost"]] == [claims[0]["holder"]]
     own = task_store.json("task", "list", "--mine", cwd=there, env={"WAGGLE_AGENT": "bob"})["tasks"]

@@ -75,7 +75,7 @@ def test_control_characters_never_reach_the_terminal(workspace: Workspace) -> No
     shown = workspace.waggle("show", "--json")
     assert shown.out.rstrip("\n").isprintable()
     assert shown.object["prompt"] == f"prompt {EVIL}"
-    assert "red" in workspace.waggle("show").out, "the control: the text itself is shown"
+    assert "red" in workspace.waggle("show").out, "precondition: the text itself is shown"
 
 
 @pytest.mark.parametrize("argv", [["log", "--limit", "0"], ["--help"], ["race", "--help"],
@@ -115,12 +115,12 @@ def test_vote_is_cast_despite_closed_pipe(workspace: Workspace) -> None:
     assert len(workspace.entries("vote.cast")) == 1
 
 
-def run_shell(field: Workspace, line: str) -> subprocess.CompletedProcess[str]:
+def run_shell(workspace: Workspace, line: str) -> subprocess.CompletedProcess[str]:
     """Run a shell command in which `$waggle` is the waggle command."""
-    env = {**field.env, "waggle": f"{sys.executable} -m waggle"}
+    env = {**workspace.env, "waggle": f"{sys.executable} -m waggle"}
     return subprocess.run(
         ["sh", "-c", line],
-        cwd=field.repo_root,
+        cwd=workspace.repo_root,
         env=env,
         capture_output=True,
         text=True,
@@ -131,9 +131,9 @@ def run_shell(field: Workspace, line: str) -> subprocess.CompletedProcess[str]:
 def test_closed_standard_streams_are_not_an_error(workspace: Workspace) -> None:
     """Some service managers start programs this way."""
     workspace.json("init")
-    process = run_shell(workspace, "$waggle task add heard <&- >&-")
+    process = run_shell(workspace, "$waggle task add recorded <&- >&-")
     assert (process.returncode, process.stdout, process.stderr) == (0, "", "")
-    assert "heard" in workspace.waggle("tasks").out
+    assert "recorded" in workspace.waggle("tasks").out
 
 
 def test_deleted_working_directory_is_reported(workspace: Workspace) -> None:

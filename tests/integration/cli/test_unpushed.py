@@ -29,12 +29,12 @@ def clone(workspace: Workspace, tmp_path: Path) -> Path:
     return tmp_path / "second"
 
 
-def publish(field: Workspace, text: str) -> str:
+def publish(workspace: Workspace, text: str) -> str:
     """Publish a candidate with `text` in calc.py, then restore the working tree."""
-    task = field.json("task", "add", "mend it")["task"]["id"]
-    field.write({"calc.py": text})
-    field.json("publish", task)
-    field.git("checkout", "-q", ".")
+    task = workspace.json("task", "add", "fix it")["task"]["id"]
+    workspace.write({"calc.py": text})
+    workspace.json("publish", task)
+    workspace.git("checkout", "-q", ".")
     return str(task)
 
 
@@ -49,7 +49,7 @@ def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, c
     result = workspace.waggle("sync")
     assert result.status == 0
     assert "sending this device's log to origin for the first time: 2 entries" in result.out
-    assert "not sent: 1 result stands on a commit (" in result.out
+    assert "not sent: 1 candidate is based on a commit (" in result.out
     assert "waggle sync --unpushed" in result.out
     assert not remote_has_private_file(clone)
     assert workspace.json("status")["unpushed"] == 1
@@ -60,7 +60,7 @@ def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, c
 
     workspace.json("sync", cwd=clone)
     assert len(workspace.json("show", cwd=clone)["candidates"]) == 1, (
-        "that there is a result is known"
+        "the entry for the candidate is synced"
     )
     for command in ("diff", "apply"):
         status, error = workspace.expect_error(command, cwd=clone)
@@ -96,7 +96,7 @@ def test_pushing_the_base_releases_the_candidate(workspace: Workspace, clone: Pa
     assert "+" in workspace.waggle("diff", cwd=clone).out
     assert workspace.waggle("verify", cwd=clone).status == 0
     committed = workspace.json("sync")["spaces"][0]["report"]["sealed"]
-    assert committed == 0, "it is brought once"
+    assert committed == 0, "it is sent only once"
 
 
 def test_pushed_commit_is_recognized_without_tracking_refs(
@@ -121,7 +121,7 @@ def test_unpushed_option_syncs_the_commits(workspace: Workspace, clone: Path) ->
     assert (clone / "calc.py").read_text() == FIX
     publish(workspace, f"{FIX}\n")
     assert workspace.json("sync")["spaces"][0]["waiting"] is None, (
-        "what it stands on is there by now"
+        "its base commit has been pushed by now"
     )
 
 
@@ -149,7 +149,7 @@ def test_sync_asks_on_a_terminal(workspace: Workspace, clone: Path, answer: str)
     assert process.wait() == 0
     shown = os.read(terminal, 65536).decode()
     os.close(terminal)
-    assert "1 result stands on a commit (" in shown
+    assert "1 candidate is based on a commit (" in shown
     assert remote_has_private_file(clone) == (answer == "y")
 
 
@@ -158,7 +158,9 @@ def test_candidate_on_pushed_commit_is_synced_immediately(
 ) -> None:
     workspace.git("reset", "-q", "--hard", "origin/main")
     publish(workspace, f"{FIX}\n")
-    assert workspace.json("sync")["spaces"][0]["waiting"]["results"] == 1, "the other one waits"
+    assert workspace.json("sync")["spaces"][0]["waiting"]["results"] == 1, (
+        "the other candidate is withheld"
+    )
     workspace.json("sync", cwd=clone)
     assert "+" in workspace.waggle("diff", cwd=clone).out
     assert not remote_has_private_file(clone)
@@ -167,10 +169,10 @@ def test_candidate_on_pushed_commit_is_synced_immediately(
 def test_releasing_quarantined_candidate_does_not_push_its_base(
     workspace: Workspace, clone: Path
 ) -> None:
-    workspace.json("task", "add", "mend it")
+    workspace.json("task", "add", "fix it")
     workspace.write({"calc.py": f'{FIX}\npassword = "correct-horse-7-battery"\n'})
     status, error = workspace.expect_error("publish")
-    assert (status, error["code"]) == (5, "held"), "what looks like a secret waits for the operator"
+    assert (status, error["code"]) == (5, "held"), "a possible secret is withheld for the operator"
     workspace.json("release", error["next"].split("`")[1].split()[-1])
     assert workspace.json("sync")["spaces"][0]["waiting"]["results"] == 2
     assert not remote_has_private_file(clone)

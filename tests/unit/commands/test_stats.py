@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.commands.context import Context
-from waggle.commands.log.stats import stats
+from waggle.commands.log.stats import Stats, stats
 from waggle.log.entry import Agent, Body
 from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
@@ -39,10 +39,31 @@ def build_candidate(
     return Candidate(task=task, text="x", result="c" * 32, on=on, supersedes=supersedes)
 
 
+def run_stats(space: LocalSpace) -> Stats:
+    context = Context(cwd=space.repository.work_tree or "", environ={}, runtime=space.runtime)
+    context.borrow_space(space)
+    return stats(context)
+
+
 def count_failures(space: LocalSpace) -> dict[str, tuple[int, int]]:
-    call = Context(cwd=space.repository.work_tree or "", environ={}, runtime=space.runtime)
-    call.borrow_space(space)
-    return {item.what: (item.count, item.of) for item in stats(call).rates}
+    return {rate.what: (rate.count, rate.of) for rate in run_stats(space).rates}
+
+
+def test_labels_are_stable_in_json_and_translated_in_text(space: LocalSpace) -> None:
+    result = run_stats(space)
+    assert [(rate.what, rate.layer) for rate in result.rates] == [
+        ("edits at odds", "both stay until one settles it"),
+        ("tasks taken by two", "`waggle task take --exclusive` asks the ledger"),
+        ("results that lost what they stood on", "the branch is laid anew"),
+        ("effects in doubt", "the ledger: none runs again by itself"),
+    ]
+    assert [line.partition("  ")[0] for line in stats.show(result)] == [
+        "failure",
+        "conflicting edits",
+        "tasks claimed twice",
+        "candidates that lost a dependency",
+        "effects in doubt",
+    ]
 
 
 def test_concurrent_writes_on_two_devices_are_counted(world: World) -> None:
@@ -50,9 +71,8 @@ def test_concurrent_writes_on_two_devices_are_counted(world: World) -> None:
     task = append_entry(world, local, TaskAdd(title="name the bees"))
     sync_from(world, remote, local)
     append_entry(world, local, TaskClaim(task=task, lease_s=900))
-    second = append_entry(
-        world, remote, TaskClaim(task=task, lease_s=900)
-    )  # has not seen the first
+    # The remote device has not seen the first claim.
+    second = append_entry(world, remote, TaskClaim(task=task, lease_s=900))
     append_entry(world, remote, TaskRelease(claims=(second,)))
     append_entry(world, local, TaskEdit(task=task, priority=1, over=(task,)))
     append_entry(world, remote, TaskEdit(task=task, priority=2, over=(task,)))
