@@ -24,8 +24,7 @@ from waggle.commands.device.init import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
 from waggle.log.entry import Agent, Body
-from waggle.log.line import encode_body as encode
-from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.segment import (
     ENTRIES_FILE,
     SegmentStatement,
@@ -243,7 +242,7 @@ class Forger:
         self.at = self.at + 1 if at is None else at
         body = value or TaskAdd(title="forged")
         fields: Mapping[str, object] = msgspec.to_builtins(body)
-        return put_clock(self.at, encode(body.KIND, {"name": "eve"}, fields))
+        return prepend_timestamp(self.at, encode_body(body.KIND, {"name": "eve"}, fields))
 
     def make_lines(self, count: int) -> list[bytes]:
         """Return the next `count` lines."""

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects
     from waggle.git.remote import Remote
     from waggle.logstore.commit import CommittedSegment, JournalCommitter
-    from waggle.logstore.tips import Finding as LogFinding
+    from waggle.logstore.tips import Finding
     from waggle.secretscan.scanner import SecretFinding
 
 # Methods that write, commit or use git import those modules lazily, because most calls only read an
@@ -49,7 +49,7 @@ COMMIT_CHECK_INTERVAL = 64
 
 
 class Runtime(Struct, kw_only=True):
-    """The sources of nondeterminism, injected when a space is opened so that runs can be replayed."""
+    """The sources of nondeterminism, which are injected so that runs can be replayed."""
 
     now_ms: Callable[[], int]
     """The wall clock, in milliseconds since 1970."""
@@ -443,9 +443,8 @@ class LocalSpace:
 
             if not isinstance(error, MissingObjectError):
                 raise
-            return load_decisions(
-                self.view.db
-            ).distrusted  # this fetch may bring the missing object
+            # The fetch that is about to start may bring the missing object.
+            return load_decisions(self.view.db).distrusted
 
     def next_decision_time(self, last_ms: int) -> int:
         """Return the time for a new operator decision: after `last_ms` and everything seen here.
@@ -465,19 +464,19 @@ class LocalSpace:
         return self.updater.accepted
 
     def count_entries(self) -> tuple[dict[str, int], dict[str, int]]:
-        """Return the number of accepted entries, and of verified but unaccepted ones, by replica."""
-        admitted = {
+        """Count the accepted entries, and the verified but unaccepted ones, by replica."""
+        accepted = {
             replica: head.seq for replica, head in sorted(self.view.get_accepted_heads().items())
         }
         verified = {
             replica: ends[0][1] for replica, ends in sorted(self.updater.get_log_ends().items())
         }
         unaccepted = {
-            replica: count - admitted.get(replica, 0) for replica, count in verified.items()
+            replica: count - accepted.get(replica, 0) for replica, count in verified.items()
         }
-        return admitted, {replica: count for replica, count in unaccepted.items() if count > 0}
+        return accepted, {replica: count for replica, count in unaccepted.items() if count > 0}
 
-    def discover_logs(self) -> list[LogFinding]:
+    def discover_logs(self) -> list[Finding]:
         """Verify logs and segments that appeared in the local refs, and return any problems."""
         from waggle.logstore.commit import refresh_allowed_signers
         from waggle.logstore.segments import SegmentReader

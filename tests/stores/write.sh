@@ -1,10 +1,11 @@
 #!/bin/sh
-# Write a small store with some version of waggle and keep it for tests/integration/store/test_legacy_stores.py:
+# Create a small store with a given version of waggle, and archive it for
+# tests/integration/store/test_legacy_stores.py:
 #
-#     sh tests/stores/write.sh BIN NAME      # BIN holds that version's `waggle`; NAME: its commit
+#     sh tests/stores/write.sh BIN NAME      # BIN contains that version's `waggle`; NAME is its commit
 #
-# It holds a bit of everything that a store can hold, a race that was killed among it. Nothing in it
-# tells of the machine that wrote it: names, times and paths are made up or left out.
+# The store has a little of everything that a store can contain, including a killed race. It reveals
+# nothing about the machine that wrote it: names, times and paths are made up or omitted.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(mktemp -d)
@@ -61,7 +62,7 @@ waggle fact retract pond depth --as ann
 waggle join --role build --as ann
 waggle leave --reason done --as ann
 waggle task add "elsewhere" --space side --as ann
-waggle fact add cloud key AKIAIOSFODNN7EXAMPLQ --as ann || [ $? = 5 ] # held: it looks like a secret
+waggle fact add cloud key AKIAIOSFODNN7EXAMPLQ --as ann || [ $? = 5 ] # quarantined: it looks like a secret
 waggle race "put a hive in" --agent "sh good.sh" --agent "sh bad.sh" --test "sh check.sh"
 waggle sync
 waggle fact add not sealed yet --as ann

@@ -39,7 +39,7 @@ def needs_fsck(path: str) -> bool:
 
 
 def passes_fsck(objects: Objects, path: str, mode: str, oid: str, data: bytes | None) -> bool:
-    """Return whether git accepts this file in a tree. Pass `data` if the blob is not written yet."""
+    """Return whether git accepts this file in a tree. Pass `data` for an unwritten blob."""
     pack, root = Pack(), TreeBuilder(objects)
     if mode != GITLINK:
         try:

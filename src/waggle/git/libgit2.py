@@ -362,7 +362,7 @@ class Objects(Repo):
     def _build_rev_list_input(
         self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()
     ) -> bytes:
-        """Return `git rev-list --stdin` input for `commits`, excluding the refs under `prefixes`."""
+        """Return `git rev-list --stdin` input for `commits`, excluding refs under `prefixes`."""
         tips = self.git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
         rows = [row.split(b" ", 1) for row in tips.splitlines()]
         waggle_tips = [oid.decode() for oid, name in rows if name.startswith(b"refs/waggle")]

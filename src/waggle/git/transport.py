@@ -330,7 +330,7 @@ class Transport:
         return make_remote_failure("large", f"the fetch exceeds the limit of {bytes_max} bytes")
 
     def list_refs(self, remote: Remote, ref_dirs: Sequence[str]) -> dict[str, str] | Trouble:
-        """Return the remote's refs under `ref_dirs`, mapping printable ASCII names to object ids."""
+        """Return the object id of each remote ref under `ref_dirs` that has a printable name."""
         with self._open_job() as job:
             return self._list_refs(job, remote, ref_dirs)
 

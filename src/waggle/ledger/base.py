@@ -62,7 +62,7 @@ def make_missing_error(address: str, recovery_hint: str) -> WaggleError:
 
 
 def make_no_response_error(address: str, reason: str, code: str) -> WaggleError:
-    """Return the error for a ledger that did not respond. `code` says whether it may have written."""
+    """Return the error for an unresponsive ledger. `code` says whether it may have written."""
     return WaggleError(
         code,
         f"the ledger at {address} did not respond: {reason}",
@@ -127,7 +127,7 @@ class Ledger(Protocol):
     def put(self, key: str, value: bytes, expected: bytes | None) -> None:
         """Set `key` if its value is `expected` (None if absent), or raise `WriteConflictError`.
 
-        Raises `unreachable`, or `list_effects_in_doubt` if there was no response. In that case the
+        Raises `unreachable`, or `in_doubt` if there was no response. In that case the
         write may still take effect, and repeating the call finds out. A key that already has
         `value` therefore counts as written, so include a random token if two writers must not both
         succeed.

@@ -162,7 +162,7 @@ class EtcdLedger(Ledger):
             )
         raise make_moved_error(self.address, status.decode())
 
-    # --- --- Initializing and closing --- --------------------------------------------------------
+    # --- initializing and closing -----------------------------------------------------------------
 
     def check_move_target(self) -> None:
         if self._read_status() not in {None, _OPEN, _FILLING}:
@@ -214,7 +214,7 @@ class EtcdLedger(Ledger):
             "`waggle effects`.",
         )
 
-    # --- --- JSON gateway --- --------------------------------------------------------------------
+    # --- jSON gateway -----------------------------------------------------------------------------
 
     def _send_request(
         self, endpoint: str, request: Mapping[str, Any], code: str

@@ -102,7 +102,7 @@ class GitLedger(Ledger):
         common_dir = space.repository.common_dir
         self._git = Git(common_dir, environ=transport.build_noninteractive_env(os.environ))
 
-    # --- --- Reading --- -------------------------------------------------------------------------
+    # --- reading ----------------------------------------------------------------------------------
 
     @contextmanager
     def use_short_timeout(self) -> Iterator[None]:
@@ -181,7 +181,7 @@ class GitLedger(Ledger):
             self._space.objects.read_file(tip, METADATA_FILE.decode()), type=LedgerMetadata
         )
 
-    # --- --- Writing --- -------------------------------------------------------------------------
+    # --- writing ----------------------------------------------------------------------------------
 
     def put(self, key: str, value: bytes, expected: bytes | None) -> None:
         """Set `key` on the remote by compare-and-swap."""
@@ -222,7 +222,7 @@ class GitLedger(Ledger):
         """Push `commit` onto `tip`. Return None once it is written, or the tip that won the race.
 
         Raises `unreachable` if the host refuses the push, and `unreachable` or
-        `list_effects_in_doubt` at the deadline.
+        `in_doubt` at the deadline.
         """
         is_response_lost = False
         while True:
@@ -297,7 +297,7 @@ class GitLedger(Ledger):
         objects.fsync_objects()
         return commit
 
-    # --- --- Remote state --- --------------------------------------------------------------------
+    # --- remote state -----------------------------------------------------------------------------
 
     def _compute_deadline_ms(self) -> int:
         return self._now_ms() + int(self._timeout_s * 1000)
@@ -376,7 +376,7 @@ class GitLedger(Ledger):
         return tip
 
     def _check_address(self, metadata: LedgerMetadata) -> None:
-        """Raise if the ledger is not at its original address, unless the user chose this address."""
+        """Raise if the ledger is not at its original address, unless the user chose this one."""
         if metadata.at != self._expected_address and not self._is_explicit:
             raise WaggleError(
                 "environment",
@@ -414,7 +414,7 @@ class GitLedger(Ledger):
             "Run `waggle ledger restore` to restore it from this device's copy.",
         )
 
-    # --- --- Initializing and closing --- --------------------------------------------------------
+    # --- initializing and closing -----------------------------------------------------------------
 
     def check_move_target(self) -> None:
         with self._lock_locally():
@@ -490,7 +490,7 @@ class GitLedger(Ledger):
                 )
             return conflict_count
 
-    # --- --- Running git --- ---------------------------------------------------------------------
+    # --- running git ------------------------------------------------------------------------------
 
     def _lock_locally(self) -> AbstractContextManager[None]:
         return hold_lock(self._space.store_dir, "ledger")
@@ -511,6 +511,6 @@ class GitLedger(Ledger):
 
 
 def _hash_key_to_path(key: str) -> tuple[bytes, bytes]:
-    """Return the directory and file name of `key`. Sharding keeps writes to a large ledger small."""
+    """Return the directory and file name of `key`. Sharding keeps each write small."""
     name = blake2b(key.encode(), digest_size=16).hexdigest().encode()
     return name[:2], name[2:]

@@ -46,7 +46,7 @@ class Fault(Struct, frozen=True, kw_only=True):
 
 
 def find_violations(history: Iterable[Access]) -> list[Fault]:
-    """Return the linearizability violations in `history`, or an empty list if it is linearizable."""
+    """Return the violations in `history`, or an empty list if it is linearizable."""
     accesses_by_key: dict[str, list[Access]] = defaultdict(list)
     for access in history:
         accesses_by_key[access.key].append(access)
@@ -79,10 +79,8 @@ def _find_key_violations(accesses: Sequence[Access]) -> Iterator[Fault]:
             version and len({access.value for access in (*version_reads, *version_writes)}) > 1
         ):
             yield Fault(kind="two writes", key=key, version=version)
-        for group in (
-            version_reads,
-            version_writes,
-        ):  # a version is read after its write and before the next write
+        # A version is read after its write and before the next write.
+        for group in (version_reads, version_writes):
             for access in group:
                 if access.start > earliest_response:
                     staleness = access.start - int(earliest_response)

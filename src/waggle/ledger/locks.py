@@ -209,16 +209,14 @@ class Lock:
     def release(self) -> None:
         """Release the lock."""
         if self._lease is not None:
-            with (
-                suppress(WaggleError),
-                self._ledger.use_short_timeout(),
-            ):  # on failure, the lease expires
+            # If this fails, the lease expires by itself.
+            with suppress(WaggleError), self._ledger.use_short_timeout():
                 self._update_lease(Lease(fence=self._lease.fence))
             self._lease = None
         self._unlock_locally()
 
     def _update_lease(self, lease: Lease) -> bool:
-        """Replace our lease if we still hold it, whatever an unanswered renewal may have written."""
+        """Replace our lease if we still hold it, even after a renewal got no response."""
         assert self._lease is not None  # noqa: S101 - the lock was acquired
         current: Lease | None = self._lease
         while current is not None and current.turn == self._lease.turn:

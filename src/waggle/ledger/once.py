@@ -154,7 +154,7 @@ class EffectDirectory:
         )
         return next((run for run in runs if f"{run}.err" in names), None)
 
-    # --- --- Beginning an attempt --- ------------------------------------------------------------
+    # --- beginning an attempt ---------------------------------------------------------------------
 
     def begin(self, request: OnceRequest) -> Effect:
         """Return the effect, either already done or newly running and ours to launch.
@@ -241,12 +241,12 @@ class EffectDirectory:
             f"{effects.format_resolve_commands(self._key, ' --gone')}.",
         )
 
-    # --- --- Reconciling an earlier attempt --- --------------------------------------------------
+    # --- reconciling an earlier attempt -----------------------------------------------------------
 
     def _reconcile_attempt(
         self, effect: Effect, request: OnceRequest, deadline_ms: int
     ) -> Effect | None:
-        """Return `effect` updated with what is known of its last attempt, or None to run it again."""
+        """Return `effect` with what is known of its last attempt, or None to run it again."""
         if effect.state == "open":
             return effect
         outcome = self._find_outcome(effect)
@@ -295,7 +295,7 @@ class EffectDirectory:
             effect, EffectOutcome(state=state, ended_ms=self._now_ms(), said=reason)
         )
 
-    # --- --- Running an attempt --- --------------------------------------------------------------
+    # --- running an attempt -----------------------------------------------------------------------
 
     def mark_launched(self, effect: Effect) -> None:
         """Record durably that the effect may have happened from now on.
@@ -319,7 +319,7 @@ class EffectDirectory:
             os.fsync(file.fileno())
 
     def _redact_outcome(self, outcome: EffectOutcome) -> EffectOutcome:
-        """Return `outcome` without output that is long or looks like a secret, which stays local."""
+        """Return `outcome` without long or secret-looking output, which stays on this device."""
         is_long = len(outcome.out) > OUT_CHARS_MAX
         if is_long or (outcome.out and self._space.scan_for_secrets(outcome.out, place="out")):
             outcome = msgspec.structs.replace(outcome, out="", kept=True)

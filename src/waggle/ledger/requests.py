@@ -29,8 +29,14 @@ from waggle.ledger import effects, factory
 from waggle.log.entry import Agent
 from waggle.log.statements import find_rejection_reason
 from waggle.space import Draft
-from waggle.state import effects as said
-from waggle.state.effects import MESSAGE_CHARS_MAX, EffectApproval, EffectEnd, RecordedRequest
+from waggle.state.effects import (
+    MESSAGE_CHARS_MAX,
+    EffectApproval,
+    EffectEnd,
+    RecordedRequest,
+    iter_unexpired_requests,
+    list_approvals,
+)
 from waggle.store.identity import resolve_agent_fields
 from waggle.utils.process import terminate_process
 
@@ -65,7 +71,7 @@ class Offer(Struct, frozen=True, kw_only=True):
 
 
 def load_offers(store_dir: str) -> dict[str, Offer]:
-    """Return the effects that this device offers, by name. Without `effects.toml` there are none."""
+    """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
     path = os.path.join(store_dir, OFFERS_FILE)
     try:
         with open(path, "rb") as file:
@@ -116,11 +122,11 @@ def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> Non
 
 def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
     """Return the requests that have not expired."""
-    return said.iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
+    return iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
 
 
 def is_approved(space: LocalSpace, request_id: str) -> bool | None:
-    """Return whether the operators' latest decision approves a request, or None if there is none."""
+    """Return whether the latest operator decision approves a request, or None if undecided."""
     approval = _find_latest_approval(space, request_id)
     return None if approval is None else not approval.refused
 
@@ -132,7 +138,7 @@ def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
 
 
 def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
-    approvals = said.list_approvals(space.refresh_view(), request_id)
+    approvals = list_approvals(space.refresh_view(), request_id)
     operators = space.config.operators
     # An approval that was forged in an operator's name has a rejection reason.
     valid_approvals = (

@@ -97,7 +97,7 @@ def call_once(
 
 
 def _load_result(effect_dir: EffectDirectory, key: str, effect: Effect) -> Any:  # noqa: ANN401 - any JSON value
-    """Return the recorded result. One that looks like a secret is only on the device that ran it."""
+    """Return the recorded result. One that looks like a secret stays on the device that ran it."""
     out = effect.out
     if effect.kept:
         try:

@@ -169,7 +169,7 @@ def decode_envelope(line: bytes) -> Envelope:
 
 @lru_cache(maxsize=256)
 def _is_valid_kind(text: str) -> bool:
-    """Return whether `text` is a well-formed kind. Cached, as logs have many lines but few kinds."""
+    """Return whether `text` is a well-formed kind. Cached, because logs have few kinds."""
     return _KIND_PATTERN.fullmatch(text) is not None
 
 

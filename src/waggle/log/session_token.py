@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-TOKEN_PREFIX = "w1."
+TOKEN_PREFIX = "w1."  # noqa: S105 - a format marker, not a secret
 ID_PREFIX_CHARS = 8
 LOGS_MAX = 10_000
 """The maximum number of logs in one token."""

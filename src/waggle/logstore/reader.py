@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterator, Sequence
-from itertools import chain as chain_all
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -204,7 +204,7 @@ class LogReader:
             self.read_batches(name, ends[0][0], self.get_initial_head(name))
             for name, ends in self.get_log_ends().items()
         )
-        for links in chain_all(nearby, *all_logs):
+        for links in itertools.chain(nearby, *all_logs):
             for link in links:
                 if entry_id in {link.id, link.envelope.was}:
                     return link.line

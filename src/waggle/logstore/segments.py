@@ -94,7 +94,7 @@ class SegmentReader:
         return _parse_header_parents(self.objects.read_bytes(oid).partition(b"\n\n")[0])
 
     def get_last_timestamp(self, oid: str) -> int:
-        """Return the timestamp of the last entry in a verified segment, or 0 if it is unreadable."""
+        """Return the timestamp of a verified segment's last entry, or 0 if it is unreadable."""
         try:
             return decode_envelope(
                 split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))[-1]

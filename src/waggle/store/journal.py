@@ -26,8 +26,7 @@ import sys
 from contextlib import contextmanager
 
 from waggle.errors import WaggleError
-from waggle.log.line import make_key_reused_error
-from waggle.log.line import prepend_timestamp as make_line
+from waggle.log.line import make_key_reused_error, prepend_timestamp
 from waggle.store.wakeup import wake_daemon
 from waggle.utils.clock import (
     DRIFT_MS_MAX,
@@ -226,7 +225,7 @@ class Journal:
 
         Their timestamps follow `seen_at`, the latest one that the writer could see. Raise
         ClockAheadError if the log is ahead of the wall clock, `environment` or `busy` if nothing
-        was appended, and `list_effects_in_doubt` if the disk failed during the commit.
+        was appended, and `in_doubt` if the disk failed during the commit.
         """
         with self.transaction() as db:
             written = insert_entries(db, space, pending, wall_ms, seen_at)
@@ -415,7 +414,7 @@ class Journal:
     def switch_replica(
         self, replica: str, pending: Mapping[str, Sequence[PendingLine]], wall_ms: int
     ) -> None:
-        """Make `replica` the writer and start its logs with `pending`. Call within a transaction."""
+        """Make `replica` the writer and start its logs with `pending`. Requires a transaction."""
         db = self.db
         (latest,) = db.execute("SELECT max(at) FROM entry").fetchone()
         for table in ("entry", "frame", "content", "carried"):
@@ -455,7 +454,7 @@ def insert_entries(
                 written.append(existing)
                 continue
         seq, timestamp = seq + 1, next_timestamp(timestamp, now)
-        line = make_line(timestamp, item.encoded)
+        line = prepend_timestamp(timestamp, item.encoded)
         chain_digest = compute_next_digest(chain_digest, line)
         last_id = chain_digest.hex()
         # sqlite3 looks up adapters for bytes, which takes longer than copying to a bytearray.

@@ -211,11 +211,15 @@ def _offer_passphrase(path: str, key: Ed25519PrivateKey, prompt: PassphrasePromp
 
 
 def _write_key_pair(path: str, key: Ed25519PrivateKey, passphrase: str = "") -> None:
-    from cryptography.hazmat.primitives import serialization as ways
+    from cryptography.hazmat.primitives import serialization
 
     encryption = (
-        ways.BestAvailableEncryption(passphrase.encode()) if passphrase else ways.NoEncryption()
+        serialization.BestAvailableEncryption(passphrase.encode())
+        if passphrase
+        else serialization.NoEncryption()
     )
-    text = key.private_bytes(ways.Encoding.PEM, ways.PrivateFormat.OpenSSH, encryption).decode()
+    text = key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, encryption
+    ).decode()
     write_private_file(path, text)
     write_private_file(f"{path}.pub", f"{derive_public_key(key)}\n")

@@ -66,7 +66,7 @@ class Gossip:
             space.store_dir, space.name, space.journal, SegmentReader(space.objects)
         )
 
-    # --- --- Publishing --- ----------------------------------------------------------------------
+    # --- publishing -------------------------------------------------------------------------------
 
     def collect_new_messages(self) -> Iterator[bytes]:
         """Yield the entries journaled since the last call, as signed messages."""
@@ -136,7 +136,7 @@ class Gossip:
         """Return newly committed segments of our log as messages, as far as they fit."""
         return encode_segments(self.space, self.space.replica, oids)
 
-    # --- --- Receiving --- -----------------------------------------------------------------------
+    # --- receiving --------------------------------------------------------------------------------
 
     def receive_message(self, node: str, data: bytes) -> list[AddressedRequest]:
         """Process a message from a daemon and return the requests that it leads to.
@@ -223,7 +223,7 @@ class Gossip:
         tips = self.space.journal.get_tips(self.space.name, replica)
         return tips[0][:2] if len(tips) == 1 else (None, 0)
 
-    # --- --- Responding --- ----------------------------------------------------------------------
+    # --- responding -------------------------------------------------------------------------------
 
     def build_response(self, data: bytes) -> list[bytes]:
         """Return the messages that this device has for a request: segments, then lines."""

@@ -293,7 +293,7 @@ class LiveHeartbeats:
             self.error = error
             return default
 
-    # --- --- Publishing --- ----------------------------------------------------------------------
+    # --- publishing -------------------------------------------------------------------------------
 
     def collect_new_messages(self, now_s: float) -> list[bytes]:
         """Return this replica's record as a message, if it changed since the last call."""
@@ -329,7 +329,7 @@ class LiveHeartbeats:
         self._counter = max((heartbeat.counter for heartbeat in own), default=self._counter)
         self._record_arrivals(replica, new_heartbeats, now_s)
 
-    # --- --- Receiving --- -----------------------------------------------------------------------
+    # --- receiving --------------------------------------------------------------------------------
 
     def receive_message(self, data: bytes, now_s: float) -> None:
         """Process a message. An invalid or rejected one is counted and otherwise ignored."""
@@ -353,7 +353,7 @@ class LiveHeartbeats:
         for heartbeat in new_heartbeats:
             self._detector.record_arrival((replica, heartbeat.name), now_s, heartbeat.lease)
 
-    # --- --- Monitoring --- ----------------------------------------------------------------------
+    # --- monitoring -------------------------------------------------------------------------------
 
     def update_suspicions(self, now_s: float) -> None:
         """Compute the suspicions, and save them for other processes if they have changed."""

@@ -40,7 +40,9 @@ FINDINGS_MAX = 100
 ATTACHED_FILES_MAX = 3
 """An entry's attachments may be this many times as large as a candidate's largest file."""
 KINDS = get_args(FindingKind)
-CUT_MESSAGE = "parts were cut out of this log there; they stay out"
+CUT_MARKER = "parts were cut out of this log there; they stay out"
+"""Stored with a refusal and compared later, so it must not change. Users see `CUT_EXPLANATION`."""
+CUT_EXPLANATION = "parts of this log were removed from the remote, so it is not pushed there again"
 Disposition = Literal["kept", "replaced", "cut"]
 """What to do with a remote's copy of a log. An unverifiable one is `kept` for inspection."""
 
@@ -211,7 +213,7 @@ class _MirrorVerifier:
         update, was_refused = self._verify_chain(name, oid)
         disposition: Disposition = "kept"
         if was_refused:
-            disposition = "cut" if update.findings[0].what == CUT_MESSAGE else "kept"
+            disposition = "cut" if update.findings[0].what == CUT_MARKER else "kept"
         elif update.status == "stopped" and (update.final or not update.findings):
             # If git has lost what it just fetched, nothing is known about the remote's ref.
             disposition = self._decide_disposition(name, oid)
@@ -229,9 +231,9 @@ class _MirrorVerifier:
             )
         else:
             self.diverged.add(name)
-            message = f"{self.remote.name}: {CUT_MESSAGE}"
+            message = f"{self.remote.name}: {CUT_EXPLANATION}"
             if name != self.own_replica and not was_refused:
-                finding = Finding(replica=name, seq=seq, what=CUT_MESSAGE, kind="refused")
+                finding = Finding(replica=name, seq=seq, what=CUT_MARKER, kind="refused")
                 self.refusals.add_refusal(oid, finding, final=True)
         self.findings.append(Finding(replica=name, seq=seq, what=message, kind="rewound"))
 

@@ -319,7 +319,7 @@ class SpaceSession:
         self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
         return True
 
-    # --- --- Requesting --- ----------------------------------------------------------------------
+    # --- requesting -------------------------------------------------------------------------------
 
     def _start_requests(self, requests: Sequence[AddressedRequest]) -> None:
         """Send at most one request per log at a time, as its response may cover the rest."""

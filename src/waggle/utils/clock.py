@@ -17,7 +17,7 @@ MILLIS_MAX = (1 << 47) - 1
 
 
 def make_timestamp(millis: int, counter: int = 0) -> int:
-    """Pack milliseconds since 1970 (0 to MILLIS_MAX) and a counter (0 to 65,535) into a timestamp."""
+    """Pack milliseconds since 1970 (0 to MILLIS_MAX) and a 16-bit counter into a timestamp."""
     return millis << COUNTER_BITS | counter
 
 

@@ -179,7 +179,7 @@ class _Process:
         """Set when the process itself has exited, even if its children have not."""
 
     def start(self, argv: Sequence[str], cwd: str, environ: Mapping[str, str], data: bytes) -> None:
-        """Start the process or raise OSError. This is safe to interrupt with Ctrl-C at any point."""
+        """Start the process or raise OSError. Ctrl-C can safely interrupt this at any point."""
         from subprocess import PIPE, Popen
 
         with open_stdin_file(data) as stdin, defer_interrupts():

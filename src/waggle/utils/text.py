@@ -41,7 +41,7 @@ def replace_control_chars(text: str) -> str:
 
 
 def sanitize_line(text: str, limit: int = 200) -> str:
-    """Return `text` as one line of at most `limit` characters, without invisible or control ones."""
+    """Return `text` on one line of at most `limit` characters, none invisible or control."""
     sanitized = replace_control_chars(text).replace("\t", " ")
     if not sanitized.isascii():
         joiner_positions = {match.start() for match in re.finditer(_JOINER_PATTERN, sanitized)}

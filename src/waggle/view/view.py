@@ -115,7 +115,7 @@ class Tables:
 
 
 class Fold(Protocol):
-    """A layer's fold. Its tables must not depend on how entries are batched, ordered or repeated."""
+    """A layer's fold. Its tables must not depend on batching, order or repeats of entries."""
 
     @property
     def name(self) -> str:

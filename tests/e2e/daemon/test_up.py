@@ -1,4 +1,4 @@
-"""`waggle up` as users run it: concurrent daemons that are killed, suspended, stopped and resumed."""
+"""`waggle up` as users run it: several daemons that are killed, suspended, stopped and resumed."""
 
 from __future__ import annotations
 
@@ -152,7 +152,7 @@ def test_daemon_stops_cleanly_on_a_signal(clones: list[Path], stop_signal: signa
         process.send_signal(stop_signal)
         out, _ = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0, out
-    assert out.splitlines()[-1].startswith("stopped; 0 entries here")
+    assert out.splitlines()[-1].startswith("stopped with 0 entries")
     assert not (clones[0] / ".git/waggle/bell").exists()
     assert not [name for _, _, names in os.walk(os.environ["XDG_RUNTIME_DIR"]) for name in names
                 if name.endswith(".sock")]  # fmt: skip

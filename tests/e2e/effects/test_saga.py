@@ -17,12 +17,12 @@ from tests.conftest import git
 
 import waggle
 from waggle import NothingHappenedError, Space, WaggleError, system
-from waggle import space as store
 from waggle.git.locate import find_repository
 from waggle.ledger import effects, factory
+from waggle.space import LocalSpace
 from waggle.state.registry import FOLDS
 
-TRIP = Path(__file__).parents[2] / "examples" / "once" / "trip.py"
+TRIP = Path(__file__).parents[3] / "examples" / "once" / "trip.py"
 TIMEOUT_S = 90
 
 
@@ -74,7 +74,7 @@ def test_failed_saga_is_undone_once_even_if_killed_during_rollback(top: Path) ->
         service.released.set()
         for _ in range(2):
             rerun = subprocess.run(command, cwd=top, capture_output=True, text=True, check=False)
-            assert "trip-7 failed before, and what was done of it is undone" in rerun.stderr
+            assert "trip-7 failed earlier, and its completed steps were undone" in rerun.stderr
         service.shutdown()
     assert service.counts == {"hotel": 1, "flight": 1, "flight/cancel": 1, "hotel/cancel": 1}
     assert service.request_counts["flight/cancel"] == 2, (
@@ -139,7 +139,7 @@ def test_step_that_raised_is_in_doubt_and_undone_once_resolved_as_done(
     assert "waggle effects resolve trip/car" in failed.value.__notes__[0]
     assert log == ["hotel", "no hotel"]
     space.effects.resolve("trip/car", done=True)
-    with pytest.raises(WaggleError, match="is undone"):
+    with pytest.raises(WaggleError, match="were undone"):
         run_trip(space, log, partial(book, log, "car"))
     assert log == ["hotel", "no hotel", "no car: None"]
 
@@ -152,7 +152,7 @@ def test_saga_that_rolls_back_cannot_be_completed_by_another_run(top: Path, spac
             run_trip(space, log, partial(raise_error, NothingHappenedError()))
         return "flight"
 
-    with waggle.open(str(top)) as other, pytest.raises(WaggleError, match="is undone"):
+    with waggle.open(str(top)) as other, pytest.raises(WaggleError, match="were undone"):
         run_trip_variant(other, log, fail_trip_concurrently)
     assert log == ["hotel", "no hotel", "car", "no car"]
 
@@ -203,11 +203,11 @@ def test_effect_on_a_lost_device_reruns_once_resolved(top: Path, space: Space) -
         now_ms=1,
         limit_s=0,
     )
-    with store.LocalSpace(
+    with LocalSpace(
         find_repository(str(top), {}), "main", FOLDS, system.create_runtime()
     ) as local_space:
         factory.open_ledger(local_space).put("effect/charge", effects.encode_effect(lost), None)
-    with pytest.raises(WaggleError, match="still runs") as refused:
+    with pytest.raises(WaggleError, match="is still running") as refused:
         space.effects.resolve("charge", not_done=True)
     assert "gone=True" in refused.value.next_step
     space.effects.resolve("charge", not_done=True, gone=True)

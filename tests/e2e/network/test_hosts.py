@@ -19,13 +19,13 @@ from tests.support.network.hosts import LINKS, ROOT, Host, Network, NetworkFacto
 from tests.support.network.namespaces import TIMEOUT_S, processes_within
 from tests.support.network.switch import CUT, DELAYED, FORWARDED, LOST
 
-_ECHO_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "talk.py")
+_ECHO_SCRIPT = os.path.join(ROOT, "tests", "support", "network", "echo.py")
 BURST = 100
 """The number of datagrams that fit in a socket's buffer, so that the host drops none."""
 
 
 class EchoClient:
-    """A host that runs tests/support/network/talk.py, and the events that it has printed so far."""
+    """A host that runs tests/support/network/echo.py, and the events that it has printed so far."""
 
     def __init__(self, host: Host) -> None:
         self.host = host
@@ -319,7 +319,7 @@ def test_a_killed_switch_leaves_nothing_and_fails_the_test(
                 begin_stray(host)
             net.switch.kill()
 
-    with pytest.raises(RuntimeError, match="the switch ended with status -9"):
+    with pytest.raises(RuntimeError, match="the switch exited with status -9"):
         test()
     assert watch.list_other_users() == []
 

@@ -153,7 +153,7 @@ def test_next_sync_repairs_an_interrupted_sync(swarms: SwarmFactory) -> None:
             swarm.net.partition({ann.host}, {swarm.server}, after=packets)
             result = ann.run_unchecked("sync", "--timeout", "1", "--json")
             if result.returncode:
-                assert "it did not end within the time limit" in result.stdout
+                assert "git timed out" in result.stdout
                 broken.append(result.returncode)
             swarm.net.heal()
         assert broken[0] == UNREACHABLE

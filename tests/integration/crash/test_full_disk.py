@@ -1,4 +1,4 @@
-"""On a full disk, errors are definite, nothing is corrupted, and work resumes once there is room."""
+"""On a full disk, errors are definite, nothing is corrupted, and work resumes afterwards."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from tests.support.crash.disks import MIB, fill_disk, make_image, mount_image, mount_tmpfs
 from tests.support.crash.harness import create_store, open_space, verify_recovery
 
-from waggle.api import space as library
+import waggle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.logstore.commit import CRASH_POINTS
@@ -93,7 +93,7 @@ def test_full_disk_is_readable(disk: str, tally: Counter[str]) -> None:
     assert listed.returncode == 0
     assert "  folded" in listed.stdout
     assert "not folded yet" in listed.stdout
-    assert "is the disk full?" in listed.stderr
+    assert "Is the disk full?" in listed.stderr
     for args in (["status"], ["choose"], ["prime"], ["members"]):
         assert run_waggle(directory, *args).returncode == 0, args
     doctor = run_waggle(directory, "doctor").stdout
@@ -115,9 +115,7 @@ def test_doctor_checks_every_disk_that_waggle_writes_to(
         monkeypatch.delenv("XDG_CACHE_HOME", raising=False)
         monkeypatch.delenv("WAGGLE_WORKTREES", raising=False)
         monkeypatch.setenv("HOME", home)
-        assert (
-            f"of the folders of agents and tests, {home}" in run_waggle(directory, "doctor").stdout
-        )
+        assert f"agent and test worktrees, {home}" in run_waggle(directory, "doctor").stdout
     tally["full disks: doctor"] += 1
 
 
@@ -134,7 +132,7 @@ def test_read_only_disk_is_readable(tmp_path: Path, tally: Counter[str]) -> None
         refused = run_waggle(directory, "task", "add", "new")
         assert refused.returncode == 7
         assert "nothing was appended" in refused.stderr
-        with library.open(directory) as api_space:
+        with waggle.open(directory) as api_space:
             assert [task.title for task in api_space.task.list().tasks] == ["folded"]
             with pytest.raises(WaggleError, match="nothing was appended"):
                 api_space.task.add("new")
@@ -171,9 +169,9 @@ def test_nearly_full_disk_reports_whether_entry_was_appended(
             was_appended = run_waggle(directory, "log", "--limit", "0").stdout.count("\n") > before
             assert was_appended == (completed.returncode in {0, 8}), completed
             assert was_appended == ("nothing was appended" not in completed.stderr), completed
-            assert ("it is in the log as" in completed.stderr) == (completed.returncode == 8), (
-                completed
-            )
+            assert ("the change was recorded as" in completed.stderr) == (
+                completed.returncode == 8
+            ), completed
     tally["nearly full disks: writing"] += 1
 
 
@@ -223,4 +221,4 @@ def test_read_only_disk_is_not_reported_as_internal_error(
         completed = subprocess.run(argv, cwd=directory, capture_output=True, text=True, check=False)
     assert completed.returncode == status, completed
     assert "report" not in completed.stderr
-    assert "cannot be written" in completed.stdout or args != "doctor"
+    assert "is not writable" in completed.stdout or args != "doctor"

@@ -12,7 +12,7 @@ import sqlite3
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -143,15 +143,16 @@ def test_scenario_behaves_the_same_on_real_git(scenario: str, tmpfs_path: Path) 
 def test_scenario_depends_only_on_its_seed(tmpfs_path: Path) -> None:
     """Sets have a different order in another process."""
     program = (
-        "import sys, pathlib; from tests.support.fleet.actions import generate_scenario as draw\n"
-        "from tests.support.fleet.scenarios import run_scenario as live\n"
-        f"print(live(draw(9, {STEPS}), pathlib.Path(sys.argv[1])).script())"
+        "import sys, pathlib; from tests.support.fleet.actions import generate_scenario\n"
+        "from tests.support.fleet.scenarios import run_scenario\n"
+        f"scenario = generate_scenario(9, {STEPS})\n"
+        "print(run_scenario(scenario, pathlib.Path(sys.argv[1])).script())"
     )
     printed = {
         subprocess.run(
             [sys.executable, "-c", program, str(tmpfs_path)],
             env={**os.environ, "PYTHONHASHSEED": seed},
-            cwd=Path(__file__).parents[2],
+            cwd=Path(__file__).parents[3],
             capture_output=True,
             check=True,
         ).stdout
@@ -249,10 +250,12 @@ def skip_a_sync(patch: pytest.MonkeyPatch) -> None:
 
 def break_ties_by_arrival(patch: pytest.MonkeyPatch) -> None:
     """Break ties by fold order instead of deterministically."""
-    rows = candidates.list_for_task
+    list_for_task = candidates.list_for_task
 
-    def in_arrival_order(db: sqlite3.Connection, task: str) -> list[NumberedCandidate]:
-        return sorted(rows(db, task), key=lambda row: row.number)
+    def in_arrival_order(
+        db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
+    ) -> list[NumberedCandidate]:
+        return sorted(list_for_task(db, task, trusted_replicas), key=lambda row: row.number)
 
     patch.setattr(candidates, "list_for_task", in_arrival_order)
     patch.setattr(outcome, "sorted", lambda items, **_: list(items), raising=False)

@@ -19,7 +19,6 @@ import zenoh
 from tests.support.gossip.nodes import TIMEOUT_S, PeerGroup, wait_until
 
 from waggle.errors import WaggleError
-from waggle.sync import peer as peers
 from waggle.sync.peer import Peer, PeerEvent, make_loop_waker
 from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, Key, compute_space_key
 from waggle.sync.zenoh import LiveSettings
@@ -41,7 +40,9 @@ class ObservedPeer:
         """Collect events until a condition holds."""
         while not condition():
             recent = [(event.kind, event.data[:20]) for event in self.events[-9:]]
-            assert self.woken.wait(TIMEOUT_S), f"waited in vain: {description}; heard {recent}"
+            assert self.woken.wait(TIMEOUT_S), (
+                f"timed out waiting for: {description}; received {recent}"
+            )
             self.woken.clear()
             while taken := self.peer.take_events():
                 self.events += taken
@@ -272,7 +273,7 @@ def test_suspended_receiver_keeps_its_link_and_blocks_nobody(
 def test_slow_consumer_drops_the_newest_messages_and_counts_them(
     open_peer: PeerFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(peers, "EVENTS_BYTES_MAX", 64 * 1024)
+    monkeypatch.setattr("waggle.sync.peer.EVENTS_BYTES_MAX", 64 * 1024)
     slow = open_peer(ONE)
     monkeypatch.undo()
     quick, publisher = open_peer(TWO), open_peer(THREE)
@@ -447,7 +448,7 @@ EXIT_SCRIPT = (
     "news = threading.Event()\n"
     "peer = Peer(LiveSettings(meeting=sys.argv[1]), 'ab' * 16, '1' * 32, news.set)\n"
     "peer.open(['main'])\n"
-    "if sys.argv[2] == 'hear and leave': news.wait()\n"
+    "if sys.argv[2] == 'receive and exit': news.wait()\n"
     "if sys.argv[2] == 'close': peer.close(wait_s=0)\n"
 )
 
@@ -474,7 +475,7 @@ def test_program_exits_silently_while_receiving_messages(
     thread.start()
     try:
         for _ in range(5):
-            run_exit_script(discovery_dir, "hear and leave")
+            run_exit_script(discovery_dir, "receive and exit")
     finally:
         ended.set()
         thread.join()

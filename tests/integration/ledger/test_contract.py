@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import time
 from pathlib import Path
 
 import pytest
@@ -13,7 +12,7 @@ from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device
 
 from waggle.errors import WaggleError
-from waggle.ledger import factory, git_backend
+from waggle.ledger import factory
 from waggle.ledger.base import WriteConflictError
 
 
@@ -96,12 +95,15 @@ def test_uninitialized_ledger_is_not_treated_as_empty(everywhere: Devices) -> No
 def test_refused_push_fails_without_retrying(devices: Devices) -> None:
     first = devices.add()
     first.ledger.put("a", b"1", None)
-    ledger_hosts.create_hub(Path(devices.url), update="echo only branches please; exit 1")
-    started = time.monotonic()
-    with pytest.raises(WaggleError, match=r"refused: .*only branches please") as refused:
+    pushes = devices.directory / "pushes"
+    hook = f"echo push >> {pushes}; echo only branches please; exit 1"
+    ledger_hosts.create_hub(Path(devices.url), update=hook)
+    with pytest.raises(
+        WaggleError, match=r"refused the request: .*only branches please"
+    ) as refused:
         first.ledger.put("a", b"2", b"1")
     assert refused.value.code == "unreachable"  # not in doubt, because nothing was written
-    assert time.monotonic() - started < git_backend.TIMEOUT_S / 2
+    assert pushes.read_text() == "push\n"
     with pytest.raises(WriteConflictError):
         first.ledger.put("a", b"2", None)
 
@@ -121,7 +123,7 @@ def test_copy_of_the_host_rejects_writes(devices: Devices) -> None:
     shutil.copytree(devices.url, copy)
     git(first.directory, "remote", "set-url", "origin", copy)
     for device in (first, Device(first.directory)):
-        with pytest.raises(WaggleError, match="is another place") as refused:
+        with pytest.raises(WaggleError, match="is a different location") as refused:
             device.ledger.put("a", b"2", b"1")
     assert "`waggle ledger init origin`" in refused.value.next_step
     factory.init_ledger(first.space, "origin")

@@ -37,7 +37,7 @@ def test_effects_happen_once_despite_kills_and_outages(
         pytest.skip("etcd is not installed (Debian: etcd-server): its ledger is NOT tested")
     trial = Trial(tmpfs_path, make_seeded_random(request).getrandbits(32), 3, engine)
     outcomes = trial.run([f"effect-{n}" for n in range(5)])
-    request.node.user_properties.append(("tally: effects that happen once", dict(outcomes)))
+    request.node.user_properties.append(("tally: run-once effects", dict(outcomes)))
     assert set(outcomes) <= ALLOWED_OUTCOMES, (outcomes, trial.events)
 
 
@@ -92,7 +92,7 @@ def test_mirror_push_blocks_effects_until_restore(
     delete_ledger(devices)
     for device in (first, second):
         assert external_system.run_effect(device).state == "done", "what is done is known here"
-        with pytest.raises(WaggleError, match="is gone from there") as raised:
+        with pytest.raises(WaggleError, match="was deleted") as raised:
             external_system.run_effect(device, "new")
         assert "`waggle ledger restore`" in raised.value.next_step
     factory.restore_ledger(second.space)
@@ -115,7 +115,7 @@ def test_restored_backup_is_merged_with_device_copies(
     shutil.rmtree(hub)
     backup.rename(hub)
     external_system.run_effect(second, "written since")
-    with pytest.raises(WaggleError, match="it went back, or somebody wrote it anew"):
+    with pytest.raises(WaggleError, match="was rolled back or rewritten"):
         external_system.run_effect(first, "new")
     assert factory.restore_ledger(first.space) == 0
     for device in (first, second):
@@ -184,7 +184,7 @@ def test_ledger_cannot_move_back_to_a_closed_address(devices: Devices, new_addre
     first = devices.add()
     factory.move_ledger(first.space, new_address)
     first.ledger.put("a", b"1", None)
-    with pytest.raises(WaggleError, match="closed for good"):
+    with pytest.raises(WaggleError, match="permanently closed"):
         factory.move_ledger(first.space, "origin")
     first.ledger.put("a", b"2", b"1")
 
@@ -209,7 +209,7 @@ def test_local_ledger_must_move_once_there_is_a_remote(
     local = Device(tmpfs_path / "alone")
     external_system.run_effect(local)
     git(local.directory, "remote", "add", "origin", str(create_hub(tmpfs_path / "hub.git")))
-    with pytest.raises(WaggleError, match="lies in this repository") as raised:
+    with pytest.raises(WaggleError, match="is in this repository") as raised:
         external_system.run_effect(local, "new")
     assert "`waggle ledger move origin`" in raised.value.next_step
     assert_commands_do_not_run(local.directory)
@@ -240,7 +240,7 @@ def test_outcome_missed_by_the_ledger_is_entered_later(
                 effect_dir.mark_launched(effect)
                 (devices.directory / "hub.git").rename(moved_hub)
                 _, note = effect_dir.finish(effect, outcome, ANN)
-                assert "the log tells it" in note
+                assert "the outcome is recorded in the log" in note
                 moved_hub.rename(devices.directory / "hub.git")
                 return effect
 
@@ -249,7 +249,7 @@ def test_outcome_missed_by_the_ledger_is_entered_later(
     DisconnectingSystem().run_effect(
         first, "secret", msgspec.structs.replace(DONE, out=f"key {secret}\n")
     )
-    with pytest.raises(WaggleError, match="runs on device"):
+    with pytest.raises(WaggleError, match="is running on device"):
         external_system.run_effect(second)
     copy_log(first, second)
     assert external_system.run_effect(second).out == DONE.out
@@ -300,7 +300,7 @@ def test_attempt_does_not_launch_after_its_deadline(devices: Devices) -> None:
     with effect_dir.acquire():
         effect = effect_dir.begin(request)
         clock.advance_ms(61_000)
-        with pytest.raises(WaggleError, match="slept"):
+        with pytest.raises(WaggleError, match="was asleep"):
             effect_dir.mark_launched(effect)
         effect_dir.mark_launched(effect_dir.begin(request))
 
@@ -308,7 +308,7 @@ def test_attempt_does_not_launch_after_its_deadline(devices: Devices) -> None:
 @pytest.mark.parametrize("key", ["", "x" * 201, "a\nb", "\udcff"])
 def test_invalid_key_is_rejected(devices: Devices, key: str) -> None:
     device = devices.add()
-    with pytest.raises(WaggleError, match="cannot name"):
+    with pytest.raises(WaggleError, match="is not a valid name"):
         EffectDirectory(device.space, device.ledger, key)
 
 
@@ -343,5 +343,5 @@ def test_long_output_is_complete_or_absent(devices: Devices) -> None:
     assert first.stdout.split() == again.stdout.split() == [str(n) for n in range(1, 10_000)]
     assert (first.returncode, again.returncode) == (0, 0)
     assert (elsewhere.returncode, elsewhere.stdout) == (3, "")
-    assert "stays on device" in elsewhere.stderr
+    assert "is only on device" in elsewhere.stderr
     assert (devices.directory / "times").read_text() == "x\n"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -24,14 +25,14 @@ SECONDS = 3
 TIMEOUT_S = 60
 FAILURE_SEVERITIES = {"error", "warning"}
 FAULTY_HOSTS = {
-    "both won": """
+    "both succeeded": """
 case "$2" in git-receive-pack*)
     copy=$(mktemp -d "$hub-XXXXXX"); cp -r "$hub/." "$copy"; sleep 0.3
     git receive-pack "$copy"
     git -C "$hub" fetch -q --prune "$copy" "+refs/*:refs/*" >&2; rm -rf "$copy" ;;
 *) git upload-pack "$hub" ;;
 esac""",
-    "s old": """
+    "were stale": """
 late="$hub-late"; [ -d "$late" ] || git init -q --bare "$late"
 case "$2" in git-receive-pack*)
     git receive-pack "$hub"
@@ -83,10 +84,10 @@ def test_correct_host_passes(tmpfs_path: Path) -> None:
     device, progress = Device(tmpfs_path / "one", str(hub_path)), list[str]()
     report = run_probe(device, progress.append)
     assert report.healthy, format_diagnoses(report)
-    assert "none vanished, no read was old" in format_diagnoses(report)
+    assert "no ref disappeared, no read was stale" in format_diagnoses(report)
     assert "races" in progress[-1]
     assert not list_scratch_refs(hub_path)
-    path = Path(report.diagnoses[-1].what.split(" has each")[0])
+    path = Path(report.diagnoses[-1].what.split("recorded in ")[1].rpartition(", ")[0])
     history = [Access(**json.loads(row)) for row in path.read_text().splitlines()]
     assert {item.does for item in history} == {"read", "write"}
     assert find_violations(history) == []
@@ -95,8 +96,8 @@ def test_correct_host_passes(tmpfs_path: Path) -> None:
 def test_lost_responses_are_not_faults(tmpfs_path: Path) -> None:
     hub_path = create_hub(tmpfs_path / "hub.git", reference_transaction=LOSES_ANSWERS)
     report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
-    assert "both won" not in format_diagnoses(report)
-    assert "vanished " not in format_diagnoses(report)
+    assert "both succeeded" not in format_diagnoses(report)
+    assert "disappeared " not in format_diagnoses(report)
 
 
 def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
@@ -109,7 +110,7 @@ def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
 
 
 def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> None:
-    device = create_device_with_faulty_host(tmpfs_path, "s old")
+    device = create_device_with_faulty_host(tmpfs_path, "were stale")
     ledger = factory.init_ledger(device.space)
     for number in range(3):
         ledger.put("lock/x", b"%d" % number, b"%d" % (number - 1) if number else None)
@@ -120,7 +121,7 @@ def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> Non
 @pytest.mark.parametrize("fault", FAULTY_HOSTS)
 def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
     report = run_probe(create_device_with_faulty_host(tmpfs_path, fault))
-    assert report.healthy == (fault == "s old"), format_diagnoses(
+    assert report.healthy == (fault == "were stale"), format_diagnoses(
         report
     )  # a ledger waits for stale refs
     errors = [
@@ -137,9 +138,9 @@ def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
 def test_rate_limit_is_honored_and_reported_as_inconclusive(tmpfs_path: Path) -> None:
     hub_path = create_hub(tmpfs_path / "hub.git", pre_receive=RATE_LIMIT_HOOK)
     report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
-    assert "1 times it asked for a pause" in format_diagnoses(report)
-    assert "that says little" in format_diagnoses(report)
-    assert "stays at the remote" in format_diagnoses(report)
+    assert re.search(r"\b1 requests? (was|were) rate-limited", format_diagnoses(report))
+    assert "too few samples" in format_diagnoses(report)
+    assert "could not be deleted from the remote" in format_diagnoses(report)
 
 
 def test_next_doctor_deletes_the_refs_of_a_killed_probe(tmpfs_path: Path) -> None:

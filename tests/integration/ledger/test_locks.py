@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import time
 from pathlib import Path
 
 import pytest
@@ -14,9 +13,12 @@ from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device, create_hub
 
 from waggle.errors import WaggleError
+from waggle.git import transport
+from waggle.git.subprocess_git import Git
 from waggle.ledger import git_backend
 from waggle.ledger.effects import CLOCK_SKEW_MS
 from waggle.ledger.locks import Lock
+from waggle.utils.process import Job
 
 LEASE_S = 60
 
@@ -38,7 +40,7 @@ def test_suspended_holder_loses_its_lease_and_has_the_lower_fence(
     fence = first.acquire(LEASE_S)
     for ms in (0, LEASE_S * 1000, CLOCK_SKEW_MS - 1):
         clock.advance_ms(ms)
-        with pytest.raises(WaggleError, match="has the lock staging"):
+        with pytest.raises(WaggleError, match="holds the lock staging"):
             second.acquire(LEASE_S)
     clock.advance_ms(1)
     assert second.acquire(LEASE_S) > fence
@@ -65,7 +67,7 @@ def test_lock_lost_to_clock_skew_reports_the_skew(backend_devices: Devices) -> N
     first.acquire(LEASE_S)
     second.acquire(LEASE_S)
     local_clock.advance_ms(1000)
-    with pytest.raises(WaggleError, match="by a clock 59 minutes ahead of this device's"):
+    with pytest.raises(WaggleError, match="according to a clock 59 minutes ahead of this device's"):
         first.renew(LEASE_S)
     second.release()
 
@@ -74,7 +76,7 @@ def test_live_local_holder_keeps_the_lock_and_a_dead_one_does_not(devices: Devic
     device = devices.add()
     first, second = (Lock(device.space, device.ledger, "staging", "x") for _ in range(2))
     fence = first.acquire(LEASE_S)
-    with pytest.raises(WaggleError, match="has the lock"):
+    with pytest.raises(WaggleError, match="holds the lock"):
         second.acquire(LEASE_S)
     assert first.lock_fd is not None
     os.close(first.lock_fd)  # as if its process were killed, so the lease stays in the ledger
@@ -91,7 +93,7 @@ def test_copied_disk_does_not_hold_the_locks_of_the_original(devices: Devices) -
     first, second = (Lock(device.space, device.ledger, "staging", "x") for device in (device, copy))
     first.acquire(LEASE_S)
     assert copy.space.replica == device.space.replica, "no sync has told it yet"
-    with pytest.raises(WaggleError, match="has the lock"):
+    with pytest.raises(WaggleError, match="holds the lock"):
         second.acquire(LEASE_S)
     first.release()
     second.acquire(LEASE_S)
@@ -103,7 +105,7 @@ def test_lock_is_not_acquired_if_the_ledger_is_unreachable(devices: Devices) -> 
     lock = Lock(device.space, device.ledger, "staging", "x")
     hub = devices.directory / "hub.git"
     hub.rename(devices.directory / "away")
-    with pytest.raises(WaggleError, match=r"gave no answer.*; nothing was run") as refused:
+    with pytest.raises(WaggleError, match=r"did not respond.*; nothing was run") as refused:
         lock.acquire(LEASE_S)
     assert (refused.value.code, lock.lock_fd) == ("not_run", None)
     (devices.directory / "away").rename(hub)
@@ -120,14 +122,25 @@ def test_missing_ledger_error_mentions_once_that_nothing_ran(devices: Devices) -
 def test_release_does_not_wait_long_for_an_unresponsive_host(
     devices: Devices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    device = devices.add()
+    """The fake clock charges every git command the whole time limit that it was given."""
+    clock = FakeClock()
+    device = devices.add(clock=clock)
     lock = Lock(device.space, device.ledger, "staging", "x")
     lock.acquire(LEASE_S)
     create_hub(Path(devices.url), pre_receive="sleep 600")
     monkeypatch.setattr(git_backend, "SHORT_TIMEOUT_S", 0.5)
-    started = time.monotonic()
+    create_remote_job, timeouts_s = transport.create_remote_job, list[float]()
+
+    def create_charged_job(git: Git, timeout_s: float) -> Job:
+        timeouts_s.append(timeout_s)
+        assert sum(timeouts_s) < git_backend.TIMEOUT_S / 2
+        clock.advance_ms(int(timeout_s * 1000))
+        return create_remote_job(git, timeout_s)
+
+    monkeypatch.setattr(transport, "create_remote_job", create_charged_job)
     lock.release()
-    assert time.monotonic() - started < git_backend.TIMEOUT_S / 2
+    assert set(timeouts_s) == {0.5}
+    assert lock.lock_fd is None
 
 
 def test_holder_survives_a_brief_ledger_outage(devices: Devices) -> None:
@@ -140,10 +153,10 @@ def test_holder_survives_a_brief_ledger_outage(devices: Devices) -> None:
     clock.advance_ms(LEASE_S * 500)
     assert lock.renew(LEASE_S) < LEASE_S / 5, "it is tried again soon"
     clock.advance_ms(LEASE_S * 450)
-    with pytest.raises(WaggleError, match="gave no answer"):
+    with pytest.raises(WaggleError, match="did not respond"):
         lock.renew(LEASE_S)
     moved_hub.rename(hub)
     assert lock.renew(LEASE_S) == LEASE_S / 2
     hub.rename(moved_hub)
     lock.release()
-    assert lock.lock_fd is None, "it lapses"
+    assert lock.lock_fd is None, "the lease is left to expire"

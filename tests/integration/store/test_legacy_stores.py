@@ -20,7 +20,7 @@ from tests.support.race.workspace import CommandOutcome
 
 from waggle.cli.main import main
 
-STORES = sorted(Path(__file__).with_name("stores").glob("*.tar.xz"))
+STORES = sorted((Path(__file__).parents[2] / "stores").glob("*.tar.xz"))
 ROOT_PLACEHOLDER = b"@TOP@"
 """The placeholder for the root directory in the archives."""
 LEGACY_LAYOUT_VERSIONS = {"7d4a00b", "976fd65"}

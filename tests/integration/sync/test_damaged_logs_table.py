@@ -19,7 +19,7 @@ from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 
-PAGE = Path(__file__).parents[2] / "docs/walkthroughs/damaged-logs.md"
+PAGE = Path(__file__).parents[3] / "docs/walkthroughs/damaged-logs.md"
 HOUR_MS = 3_600_000
 
 
@@ -126,24 +126,24 @@ def reclone_as_mirror(setup: Setup) -> None:
 
 
 SCENARIOS: dict[str, Callable[[Setup], None]] = {
-    "somebody's commit takes a log's place at the remote": overwrite_remote_ref,
-    "a log's ref is deleted there, or the remote is reset": delete_remote_ref,
-    "the remote is restored from a backup": roll_back_remote_ref,
-    "the remote's history is filtered, the log's files the same": filter_remote_history,
-    "this clone's own history is filtered": filter_local_history,
-    "refs of logs are deleted in this clone": delete_local_ref,
-    "git has lost commits of logs here": lose_local_segments,
-    "git has lost commits of logs here, and the remote has none": lose_local_and_remote_segments,
-    "the disk changes an entry in the journal": corrupt_journal_entry,
-    "a clock ran ahead, and is right again": write_with_fast_clock,
-    "this clone is a mirror": reclone_as_mirror,
+    "An unrelated commit replaces a log on the remote": overwrite_remote_ref,
+    "A log's ref is deleted on the remote, or the remote is reset": delete_remote_ref,
+    "The remote is restored from a backup": roll_back_remote_ref,
+    "The remote's history is filtered without changing the log's files": filter_remote_history,
+    "This clone's history is filtered": filter_local_history,
+    "Log refs are deleted in this clone": delete_local_ref,
+    "Log commits are lost in this clone": lose_local_segments,
+    "Log commits are lost in this clone and on the remote": lose_local_and_remote_segments,
+    "A journal entry is corrupted on disk": corrupt_journal_entry,
+    "The clock was ahead and has been corrected": write_with_fast_clock,
+    "This clone is a mirror": reclone_as_mirror,
 }
 
 
 def read_table_rows() -> dict[str, tuple[str, str]]:
     """Return, for each scenario, the diagnosis and the command that repairs it."""
     rows = {}
-    table = PAGE.read_text().partition("| what happens |")[2].partition("\n\n")[0]
+    table = PAGE.read_text().partition("| Problem |")[2].partition("\n\n")[0]
     for row in table.split("\n")[2:]:
         scenario, diagnosis, remedy = (cell.strip() for cell in row.strip("|").split(" | "))
         command = re.search(r"`([^`]+)`", remedy)

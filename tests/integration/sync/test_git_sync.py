@@ -406,7 +406,7 @@ def test_removed_remote_does_not_affect_others(world: World, hub: Path) -> None:
 @pytest.mark.parametrize("name", ["--upload-pack=touch /tmp/x", "nowhere", "ext"])
 def test_invalid_remote_name_is_rejected(world: World, name: str) -> None:
     space_a = world.open_space("one")
-    with pytest.raises(WaggleError, match="is no git remote"):
+    with pytest.raises(WaggleError, match="is not a configured git remote"):
         find_remotes(space_a.objects.git, [name], LOG_REF_PREFIX, str(world.directory))
 
 

@@ -283,14 +283,20 @@ def test_valid_record_from_an_unknown_device_is_accepted(
 
 INVALID_RECORDS: dict[str, tuple[str, Callable[[Attacker], Mapping[str, bytes]]]] = {
     "forged": (
-        "does not fit",
+        "does not match",
         lambda attacker: {HEARTBEATS_FILE: attacker.build_record().replace(b'"e', b'"f', 1)},
     ),
-    "truncated": ("no record", lambda attacker: {HEARTBEATS_FILE: attacker.build_record()[:40]}),
-    "another file": ("no record", lambda attacker: {"other": attacker.build_record()}),
-    "a folder": ("no record", lambda attacker: {f"{HEARTBEATS_FILE}/x": attacker.build_record()}),
+    "truncated": (
+        "not a heartbeat record",
+        lambda attacker: {HEARTBEATS_FILE: attacker.build_record()[:40]},
+    ),
+    "another file": ("not a heartbeat record", lambda attacker: {"other": attacker.build_record()}),
+    "a directory": (
+        "not a heartbeat record",
+        lambda attacker: {f"{HEARTBEATS_FILE}/x": attacker.build_record()},
+    ),
     "another space's": (
-        "does not fit",
+        "does not match",
         lambda attacker: {HEARTBEATS_FILE: attacker.build_record("other")},
     ),
     "oversize": ("the limit is", lambda _liar: {HEARTBEATS_FILE: b" " * 10_000_000}),
@@ -336,7 +342,7 @@ def test_record_with_a_parent_commit_is_rejected(
     space_b = world.open_space("two")
     first = attacker.push({HEARTBEATS_FILE: attacker.build_record()})
     attacker.push({HEARTBEATS_FILE: attacker.build_record(counter=6)}, parents=(first,))
-    assert "history" in sync_heartbeats(space_b, hub).refused[attacker.replica]
+    assert "has a parent" in sync_heartbeats(space_b, hub).refused[attacker.replica]
 
 
 def test_object_that_is_not_a_commit_is_rejected(
@@ -345,7 +351,7 @@ def test_object_that_is_not_a_commit_is_rejected(
     space_b = world.open_space("two")
     for data in (b"x", b"tree aa/dev/zero", b"tree ../../../../etc/passwd\nauthor "):
         attacker.point(attacker.space.objects.write_blob(data))
-        assert "no commit" in sync_heartbeats(space_b, hub).refused[attacker.replica]
+        assert "not a waggle commit" in sync_heartbeats(space_b, hub).refused[attacker.replica]
 
 
 def test_replayed_old_record_does_not_renew_the_lease(

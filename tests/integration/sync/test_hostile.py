@@ -17,8 +17,8 @@ import pytest
 from tests.conftest import Forger, World, git
 from tests.integration.cli.test_members import YEAR_2100
 from tests.integration.cli.test_terminal import is_harmless
+from tests.support.properties import worlds
 from tests.support.properties.boundary_values import generate_mutated_entries
-from tests.support.properties.worlds import World as Worlds
 from tests.support.sync.hostile import (
     ATTACKS,
     ESCAPE,
@@ -37,8 +37,7 @@ from tests.unit.logstore.test_forged_logs import INVALID_LOGS, make_raw_line, ma
 from waggle.git.libgit2 import Objects
 from waggle.git.remote import UNKNOWN_REFS_MAX
 from waggle.log.entry import Agent, encode_canonical
-from waggle.log.line import encode_body
-from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.line import encode_body, prepend_timestamp
 from waggle.logstore.commit import format_log_ref
 from waggle.logstore.segments import SegmentReader
 from waggle.logstore.tips import REFUSED_TIPS_MAX
@@ -126,7 +125,7 @@ def test_log_rejected_by_git_is_reported_and_the_rest_syncs(scene: Scene, name: 
         remote_report = user.sync()
         (finding,) = remote_report["findings"]
         assert (finding["kind"], finding["replica"]) == ("refused", forger.replica)
-        assert "git does not take it" in finding["what"]
+        assert "git rejected the log" in finding["what"]
         assert remote_report["received"] == {scene.honest.replica: 1}
     assert user.list_titles() == ["honest 1", "honest 2"]
     assert user.json("verify")["verified"]
@@ -241,11 +240,11 @@ def test_thousands_of_junk_refs_are_checked_in_batches(scene: Scene, read_oids: 
         assert len(read_oids) < 3 * UNKNOWN_REFS_MAX
         assert len(remote_report["findings"]) <= 3 + 2 * FINDINGS_MAX
         assert any(
-            f"{count - UNKNOWN_REFS_MAX} more of strangers" in f["what"]
+            f"{count - UNKNOWN_REFS_MAX} more logs from unknown devices" in f["what"]
             for f in remote_report["findings"]
         )
     doctor = scene.user.waggle("doctor").out
-    assert f"has {count} refs of strangers" in doctor
+    assert f"has {count} refs from untrusted devices" in doctor
     assert len(scene.user.read_refs("refs/waggle-refused,*")) <= REFUSED_TIPS_MAX
     assert len(scene.user.json("members")["members"]) == 2
     assert scene.user.list_titles() == sorted(
@@ -419,7 +418,7 @@ def test_task_with_an_unknown_rule_is_ranked_by_the_default_rule(scene: Scene) -
     scene.user.sync()
     chosen = scene.user.json("choose", task)
     assert chosen["winner"]["author"].startswith("eve")
-    assert "does not know the task's own rule" in chosen["said"]
+    assert "does not support the task's rule" in chosen["said"]
 
 
 # --- Names and terminal output --- -----------------------------------------------------------
@@ -480,7 +479,7 @@ def test_no_control_characters_reach_the_terminal(scene: Scene) -> None:
     by = Agent(name="eve", session="s").fields() | {"name": f"eve {ESCAPE}"}
     fields = {"title": f"title {ESCAPE}"}
     forger.at += 1
-    evil = put_clock(forger.at, encode_body("task.add", by, fields))
+    evil = prepend_timestamp(forger.at, encode_body("task.add", by, fields))
     forger.set_ref(
         forger.write_segment([evil, forger.make_line(TaskAdd(title=ESCAPE), at=YEAR_2100)])
     )
@@ -521,7 +520,7 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
     unusual.
     """
     forger, user = scene.create_forger(), scene.user
-    world = Worlds(Random(1 + seed))
+    world = worlds.World(Random(1 + seed))
     for _ in range(60):
         world.step()
     for log in world.logs:  # the entries that the others refer to
@@ -529,7 +528,7 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
         log_forger.set_ref(log_forger.write_segment(log.lines))
     lines = []
     for kind, fields in generate_mutated_entries(world, seed / 50):
-        line = put_clock(
+        line = prepend_timestamp(
             forger.at + 1, encode_canonical({**fields, "by": {"name": "eve"}, "kind": kind})
         )
         if len(line) <= ENTRY_BYTES_MAX:

@@ -1,4 +1,4 @@
-"""Syncing with realistic hosts: HTTP, refusals, rate limits, hangs, and shallow or partial clones."""
+"""Syncing with realistic hosts: HTTP, refusals, rate limits, hangs, shallow and partial clones."""
 
 from __future__ import annotations
 

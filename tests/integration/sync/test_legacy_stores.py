@@ -28,7 +28,10 @@ def test_devices_cut_off_by_an_earlier_version_sync_again(
         rebind_key_to_journal(str(user.directory / ".git/waggle"))
         replica_ids[user.directory] = user.json("init")["replica"]
         assert len(user.list_titles()) == 3
-        assert "something else in place" in user.waggle("doctor", "--remote", "origin").out
+        assert (
+            "something other than this device's log"
+            in user.waggle("doctor", "--remote", "origin").out
+        )
     for user in (user_a, user_b, user_a):
         user.waggle("sync")
     for user in (user_a, user_b):

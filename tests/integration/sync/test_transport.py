@@ -30,7 +30,6 @@ from waggle.git.remote import LocalState, Remote
 from waggle.git.remote_errors import FailureKind, Trouble
 from waggle.git.subprocess_git import REPOSITORY_ENV_VARS, Git
 from waggle.git.transport import SMALL_PACKS_MAX, Transport
-from waggle.utils import process as programs
 from waggle.utils.process import STDERR_BYTES_MAX, Job
 
 TIMEOUT_S = 20
@@ -39,7 +38,7 @@ TIMEOUT_S = 20
 def wait_until(description: str, condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"waited in vain: {description}"
+        assert time.monotonic() < deadline, f"timed out waiting until: {description}"
         time.sleep(0.005)
 
 
@@ -382,8 +381,8 @@ def test_ctrl_c_leaves_nothing_behind(local_repo: Path, stop_signal: signal.Sign
         "from waggle.git.transport import Transport\n"
         "signal.signal(signal.SIGTERM, signal.default_int_handler)\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
-        "remote = Remote(name='hub', where='host:x', track='hub', prefix='refs/waggle')\n"
-        f"Transport({str(local_repo / '.git')!r}, os.environ, 1000).refs(remote, ['refs/'])\n"
+        "remote = Remote(name='hub', location='host:x', cache_key='hub', prefix='refs/waggle')\n"
+        f"Transport({str(local_repo / '.git')!r}, os.environ, 1000).list_refs(remote, ['refs/'])\n"
     )
     process = subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE)
     wait_until("ssh runs", lambda: len(read_pids(pids)) == 2)
@@ -406,7 +405,7 @@ def test_another_thread_can_cancel_the_transport_permanently(local_repo: Path) -
     fetching.join(TIMEOUT_S)
     assert not fetching.is_alive()
     wait_until("its children ended", lambda: not any(map(is_process_alive, read_pids(pids))))
-    with pytest.raises(WaggleError, match="was stopped"):
+    with pytest.raises(WaggleError, match="was interrupted"):
         git_transport.fetch(make_remote("host:x"), [LOGS], LocalState())
 
 
@@ -432,7 +431,7 @@ def test_oversized_response_is_aborted(
 ) -> None:
     for number in range(20):
         write_log(hub, number)
-    monkeypatch.setattr(programs, "STDOUT_BYTES_MAX", 500)
+    monkeypatch.setattr("waggle.utils.process.STDOUT_BYTES_MAX", 500)
     result = make_transport(local_repo).list_refs(make_remote(hub), [LOGS])
     assert isinstance(result, Trouble)
     assert result.kind == "hostile"

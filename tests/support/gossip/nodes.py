@@ -24,7 +24,7 @@ def wait_until(description: str, condition: Callable[[], bool]) -> None:
     """Poll until a condition holds."""
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"waited in vain: {description}"
+        assert time.monotonic() < deadline, f"timed out waiting for: {description}"
         time.sleep(0.005)
 
 
@@ -58,7 +58,7 @@ class PeerProcess:
         with self._changed:
             done = self._changed.wait_for(lambda: condition(self.events), TIMEOUT_S)
             assert done, (
-                f"{self.replica[:4]} waited in vain: {description}; it said {self.events[-20:]}"
+                f"{self.replica[:4]} timed out waiting for: {description}; it said {self.events[-20:]}"
             )
 
     def wait_for_event(self, node: PeerProcess, kind: str, text: str = "", times: int = 1) -> None:

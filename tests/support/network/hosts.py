@@ -24,13 +24,14 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import combinations, product
+from pathlib import Path
 from typing import Any
 
 import pytest
 from tests.support.network.namespaces import TIMEOUT_S, kill_namespace_processes
 from tests.support.network.switch import HOSTS_MAX
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = str(Path(__file__).resolve().parents[3])
 LINKS = "links cut"
 NetworkFactory = Callable[..., AbstractContextManager["Network"]]
 """Takes the same arguments as `network`."""
@@ -40,7 +41,7 @@ def wait_until(description: str, condition: Callable[[], bool]) -> None:
     """Poll until a condition holds."""
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"waited in vain: {description}"
+        assert time.monotonic() < deadline, f"timed out waiting for: {description}"
         time.sleep(0.005)
 
 
@@ -172,7 +173,7 @@ def _query_switch(switch: subprocess.Popen[str], command: str | None) -> dict[st
             switch.stdin.flush()
         answer: dict[str, Any] = json.loads(switch.stdout.readline())
     except (BrokenPipeError, json.JSONDecodeError) as error:
-        raise RuntimeError(f"the switch ended with status {switch.wait()}") from error
+        raise RuntimeError(f"the switch exited with status {switch.wait()}") from error
     return answer
 
 

@@ -38,7 +38,7 @@ def wait_until(description: str, condition: Callable[[], bool]) -> None:
     """Poll until a condition holds, less often than for events within one host."""
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"waited in vain: {description}"
+        assert time.monotonic() < deadline, f"timed out waiting for: {description}"
         time.sleep(0.1)
 
 
@@ -227,7 +227,7 @@ class Swarm:
         }
 
     def assert_converged(self) -> None:
-        """Wait until all writes have replicated, and assert that the views are equal and complete."""
+        """Wait until all writes have replicated, and check that the views are equal and complete."""
         acknowledged = set().union(*(device.acknowledged for device in self.devices))
         states = []
         for device in self.devices:

@@ -231,7 +231,7 @@ def make_extra_field_attack(text: bytes) -> Callable[[Forger], str]:
     )
 
 
-CAUGHT_BY_GIT = {"on a frame that is missing", "a folder for entries"}
+CAUGHT_BY_GIT = {"on a frame that is missing", "a directory for entries"}
 """The attacks that git itself refuses to accept or to send."""
 ATTACKS: dict[str, Attack] = {
     **{
@@ -239,56 +239,57 @@ ATTACKS: dict[str, Attack] = {
         for name, (make, why) in INVALID_LOGS.items()
         if name not in CAUGHT_BY_GIT
     },
-    "another's frame": Attack(forge_other_replica_segment, "for another log, or by another device"),
+    "another's frame": Attack(forge_other_replica_segment, "for another log or by another device"),
     "another's frame, signed again": Attack(
-        forge_resigned_segment, "another log, or by another device"
+        forge_resigned_segment, "another log or by another device"
     ),
-    "another's lines, signed again": Attack(forge_copied_lines, "running hash"),
+    "another's lines, signed again": Attack(forge_copied_lines, "chain hash"),
     "replayed from another space": Attack(forge_other_space_segment, "another log"),
     "two frames swapped": Attack(forge_swapped_segments, "follows seq 2", 2),
-    "hash of other lines": Attack(forge_wrong_hash, "running hash"),
-    "clock stands": Attack(forge_stalled_clock, "clock"),
+    "hash of other lines": Attack(forge_wrong_hash, "chain hash"),
+    "clock stands": Attack(forge_stalled_clock, "timestamp"),
     "clock goes back in the second frame": Attack(
-        forge_backward_clock_in_second_segment, "clock", 2
+        forge_backward_clock_in_second_segment, "timestamp", 2
     ),
-    "too many entries": Attack(forge_too_many_entries, "holds none or more than"),
-    "commit cut short": Attack(forge_truncated_commit, "signature|of no log|not of its form"),
-    "entries cut short": Attack(forge_truncated_entries, "cut short"),
+    "too many entries": Attack(forge_too_many_entries, "is empty or has more than"),
+    "commit cut short": Attack(forge_truncated_commit, "signature|not a log segment|is malformed"),
+    "entries cut short": Attack(forge_truncated_entries, "truncated"),
     "commit of 4 MB": Attack(forge_large_commit, "bytes; the limit is"),
     "tree of 3 MB": Attack(forge_large_tree, "bytes; the limit is"),
     "entries of 100 MB of zeros": Attack(forge_compression_bomb, "bytes; the limit is"),
     "not JSON": Attack(make_extra_field_attack(b',"z":{'), "malformed|truncated"),
     "a lone surrogate": Attack(make_extra_field_attack(b',"z":"\xed\xa0\x80"'), "utf-8"),
     "a huge clock": Attack(
-        forge_with_lines(lambda _: b'{"at":%d,' % 10**30 + ENVELOPE + b"}"), "an entry"
+        forge_with_lines(lambda _: b'{"at":%d,' % 10**30 + ENVELOPE + b"}"), "not a valid entry"
     ),
     "a clock below zero": Attack(
-        forge_with_lines(lambda _: b'{"at":-1,' + ENVELOPE + b"}"), "an entry"
+        forge_with_lines(lambda _: b'{"at":-1,' + ENVELOPE + b"}"), "not a valid entry"
     ),
     "nested a little too deep": Attack(
-        make_extra_field_attack(b',"z":' + b"[" * 33 + b"]" * 33), "nests"
+        make_extra_field_attack(b',"z":' + b"[" * 33 + b"]" * 33), "is nested"
     ),
     "no kind": Attack(
-        forge_with_lines(lambda f: make_raw_line(f, b'"by":{"name":"eve"},"kind":"x"')), "no kind"
+        forge_with_lines(lambda f: make_raw_line(f, b'"by":{"name":"eve"},"kind":"x"')),
+        "not a kind",
     ),
 }
 """Segments that are rejected. Each arrives as the newest segment of the attacker's log."""
 
 
 REFUSED_BY_GIT: dict[str, Callable[[Forger], str]] = {
-    "a parent folder": make_extra_entry_attack(b"100644", b".."),
-    "this folder": make_extra_entry_attack(b"100644", b"."),
+    "a parent directory": make_extra_entry_attack(b"100644", b".."),
+    "this directory": make_extra_entry_attack(b"100644", b"."),
     "a path that leads out": make_extra_entry_attack(b"100644", b"../x"),
     "an absolute path": make_extra_entry_attack(b"100644", b"/etc/x"),
     "a hook": make_extra_entry_attack(b"100644", b".git/hooks/post-checkout"),
-    "a git folder": make_extra_entry_attack(b"40000", b".git", bytes.fromhex(EMPTY_TREE)),
-    "a git folder in disguise": make_extra_entry_attack(
+    "a git directory": make_extra_entry_attack(b"40000", b".git", bytes.fromhex(EMPTY_TREE)),
+    "a git directory in disguise": make_extra_entry_attack(
         b"40000", b".GIT", bytes.fromhex(EMPTY_TREE)
     ),
     "no name": make_extra_entry_attack(b"100644", b""),
     "no object": make_extra_entry_attack(b"100644", b"a", bytes(20)),
     "a name twice": make_extra_entry_attack(b"100644", b"entries.jsonl"),
-    "a folder for entries": make_extra_entry_attack(
+    "a directory for entries": make_extra_entry_attack(
         b"40000", b"entries.jsonl", bytes.fromhex(EMPTY_TREE)
     ),
 }

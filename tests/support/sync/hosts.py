@@ -123,7 +123,7 @@ def write_self_signed_certificate(path: Path) -> str:
 
 @contextmanager
 def http_host(root: Path, certificate: str | None = None) -> Iterator[Host]:
-    """Serve the bare repositories in `root` within this context, with TLS if given a certificate."""
+    """Serve the bare repositories in `root` in this context, with TLS if given a certificate."""
     host = Host(root)
     handler = type("Handler", (_Handler,), {"host": host})
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)

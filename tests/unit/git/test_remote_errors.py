@@ -21,8 +21,8 @@ from waggle.git.remote_errors import (
 
 
 def _read_samples() -> Iterator[tuple[FailureKind, str]]:
-    """Yield the sample outputs in said.txt, each with its kind of failure."""
-    text = Path(__file__).with_name("said.txt").read_text(encoding="utf-8")
+    """Yield the sample outputs in remote_errors.txt, each with its kind of failure."""
+    text = Path(__file__).with_name("remote_errors.txt").read_text(encoding="utf-8")
     for part in text.split("\n== ")[1:]:
         title, _, output = part.partition("\n")
         kind: FailureKind = msgspec.convert(title.partition(":")[0], FailureKind)
@@ -46,7 +46,7 @@ def test_error_output_is_classified(kind: FailureKind, output: str) -> None:
 
 
 def test_empty_output_and_timeout_have_a_message() -> None:
-    assert classify_remote_failure("", 128).text == "git ended with status 128"
+    assert classify_remote_failure("", 128).text == "git exited with status 128"
     assert classify_remote_failure("fatal: whatever", None).kind == "slow"
 
 

@@ -45,7 +45,7 @@ def test_probe_resolves_the_attempt_of_a_lost_device(devices: Devices) -> None:
         effect_dir.mark_launched(effect_dir.begin(REQUEST))
     for answer in (None, False):
         request = msgspec.structs.replace(REQUEST, probe=lambda answer=answer: answer)
-        with pytest.raises(WaggleError, match="runs on device") as refused:
+        with pytest.raises(WaggleError, match="is running on device") as refused:
             EffectDirectory(other.space, other.ledger, REQUEST.key).begin(request)
         assert "effects resolve deploy" in refused.value.next_step
     request = msgspec.structs.replace(REQUEST, probe=lambda: True)

@@ -55,7 +55,7 @@ def test_non_increasing_timestamp_ends_log(clocks: list[int]) -> None:
         assert refusal is None
     else:
         assert refusal is not None
-        assert (refusal.seq, "clock" in refusal.reason) == (rising + 1, True)
+        assert (refusal.seq, "timestamp" in refusal.reason) == (rising + 1, True)
 
 
 INVALID_LINES = {

@@ -47,7 +47,7 @@ class Several(Body, frozen=True, kw_only=True):
 
 @pytest.mark.parametrize("kinds", [(Early,), (Reserved,), (Vote, Vote)])
 def test_invalid_kinds_cannot_be_registered(kinds: tuple[type[Body], ...]) -> None:
-    with pytest.raises(ValueError, match="breaks the rules"):
+    with pytest.raises(ValueError, match="duplicate or has an invalid field name"):
         build_decoders(kinds)
 
 

@@ -96,10 +96,10 @@ OVERSIZED_RECORD = {
 }
 DUPLICATE_RECORD = {"counter": 9, "beats": [msgspec.to_builtins(ANN)] * 2}
 INVALID_RECORDS: dict[str, tuple[Callable[[], SignedHeartbeats], str]] = {
-    "forged": (lambda: replace(make_signed_record(), signature=bytes(64)), "does not fit"),
+    "forged": (lambda: replace(make_signed_record(), signature=bytes(64)), "does not match"),
     "truncated": (
         lambda: replace(make_signed_record(), body=make_signed_record().body[:-1]),
-        "does not fit",
+        "does not match",
     ),
     "cut short and signed": (lambda: sign_raw_body(make_signed_record().body[:-1]), "truncated"),
     "signed by another": (
@@ -108,22 +108,25 @@ INVALID_RECORDS: dict[str, tuple[Callable[[], SignedHeartbeats], str]] = {
             key=make_signed_record(key=OTHER).key,
             signature=make_signed_record(key=OTHER).signature,
         ),
-        "key is not",
+        "key does not belong",
     ),
     "another's record": (
         lambda: replace(make_signed_record(key=OTHER), replica=make_signed_record().replica),
-        "key is not",
+        "key does not belong",
     ),
-    "another space's": (lambda: replace(make_signed_record(), space="other"), "another space's"),
+    "another space's": (
+        lambda: replace(make_signed_record(), space="other"),
+        "belong to another space",
+    ),
     "signed for another space": (
         lambda: replace(sign_heartbeats(KEY, "other", 9, [ANN]), space="main"),
-        "does not fit",
+        "does not match",
     ),
     "too large": (
         lambda: replace(make_signed_record(), body=bytes(RECORD_BYTES_MAX + 1)),
         "the limit is",
     ),
-    "from the future": (
+    "in the future": (
         lambda: sign_raw_body(make_record_body(at=NOW_MS + DRIFT_MS_MAX + 1)),
         "future",
     ),
@@ -131,8 +134,11 @@ INVALID_RECORDS: dict[str, tuple[Callable[[], SignedHeartbeats], str]] = {
         lambda: sign_raw_body(make_record_body(counter=10)),
         "newer than its record",
     ),
-    "alive since after": (lambda: sign_raw_body(make_record_body(since=NOW_MS + 1)), "alive since"),
-    "an agent twice": (lambda: sign_raw_body(DUPLICATE_RECORD), "order of their names"),
+    "alive since after": (
+        lambda: sign_raw_body(make_record_body(since=NOW_MS + 1)),
+        "`since` is later",
+    ),
+    "an agent twice": (lambda: sign_raw_body(DUPLICATE_RECORD), "not sorted by unique names"),
     "a name that moves the cursor": (
         lambda: sign_raw_body(make_record_body(name="\x1b[2J")),
         "not printable",

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from waggle.errors import WaggleError
 from waggle.log.chain import make_initial_head, validate_lines
-from waggle.log.entry import encode_canonical as fast
+from waggle.log.entry import encode_canonical as encode_with_msgspec
 from waggle.log.line import (
     encode_body,
     encode_canonical,
@@ -97,7 +97,7 @@ def test_non_finite_floats_are_rejected(value: float) -> None:
 
 @given(VALUES)
 def test_both_encoders_produce_same_bytes(value: object) -> None:
-    assert fast(value) == encode_canonical(value)
+    assert encode_with_msgspec(value) == encode_canonical(value)
 
 
 @pytest.mark.parametrize("name", ["a", "Ann Lee", "éß", "x" * NAME_CHARS_MAX])
@@ -126,5 +126,5 @@ def test_caller_key_appears_in_line_unchanged() -> None:
     assert to_line_key(format_caller_key("ann", "k", request_digest)) == "k"
     assert to_line_key(format_caller_key("ann", "k", request_digest, "note")) == "k/note"
     assert validate_caller_key("racer/1") == "racer/1"
-    with pytest.raises(WaggleError, match="races write under"):
+    with pytest.raises(WaggleError, match="reserved for races"):
         validate_caller_key("race/1")

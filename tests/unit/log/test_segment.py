@@ -71,16 +71,16 @@ def test_valid_segment_yields_links() -> None:
     ("changes", "lines", "reason"),
     [
         ({"first": 2, "last": 4}, LINES, "follows seq 0"),
-        ({"last": 2}, LINES, "another number"),
-        ({"last": 4}, LINES, "another number"),
-        ({"last": 0}, [], "holds none"),
-        ({"hash": "cc" * 32}, LINES, "running hash"),
+        ({"last": 2}, LINES, "different number"),
+        ({"last": 4}, LINES, "different number"),
+        ({"last": 0}, [], "is empty"),
+        ({"hash": "cc" * 32}, LINES, "chain hash"),
         ({}, LINES[:2] + LINES[:1], "clock"),
         ({}, [LINES[0], LINES[2], LINES[1]], "clock"),
         (
             {"last": SEGMENT_ENTRIES_MAX + 1},
             LINES[:1] * (SEGMENT_ENTRIES_MAX + 1),
-            "holds none or more",
+            "is empty or has more",
         ),
     ],
 )

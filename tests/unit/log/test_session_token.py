@@ -22,7 +22,7 @@ def test_token_may_name_up_to_log_limit() -> None:
     rows = [encode_row(replica, 1) for replica in range(1, LOGS_MAX + 2)]
     largest = make_token(*rows[:-1])
     assert encode_token(decode_token(largest)) == largest
-    with pytest.raises(WaggleError, match="is no token"):
+    with pytest.raises(WaggleError, match="is not a valid session token"):
         decode_token(make_token(*rows))
 
 
@@ -40,5 +40,5 @@ def test_token_may_name_up_to_log_limit() -> None:
     ],
 )
 def test_non_canonical_tokens_are_rejected(text: str) -> None:
-    with pytest.raises(WaggleError, match="is no token"):
+    with pytest.raises(WaggleError, match="is not a valid session token"):
         decode_token(text)

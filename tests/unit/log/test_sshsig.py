@@ -78,10 +78,14 @@ def test_signature_is_bound_to_message_and_namespace() -> None:
 
 @pytest.mark.skipif(shutil.which("ssh-keygen") is None, reason="ssh-keygen is not installed")
 def test_signatures_interoperate_with_openssh(tmp_path: Path) -> None:
-    from cryptography.hazmat.primitives import serialization as ser
+    from cryptography.hazmat.primitives import serialization
 
     key = tmp_path / "key"
-    raw = KEY.private_bytes(ser.Encoding.PEM, ser.PrivateFormat.OpenSSH, ser.NoEncryption())
+    raw = KEY.private_bytes(
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.OpenSSH,
+        serialization.NoEncryption(),
+    )
     key.write_bytes(raw)
     key.chmod(0o600)
     message, signers = tmp_path / "message", tmp_path / "signers"

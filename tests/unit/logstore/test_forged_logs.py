@@ -14,8 +14,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from waggle.audit import verify_logs
 from waggle.log.entry import Agent
-from waggle.log.line import encode_body
-from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.line import encode_body, prepend_timestamp
 from waggle.logstore import tips
 from waggle.logstore.commit import format_log_ref
 from waggle.logstore.segments import SegmentReader
@@ -124,9 +123,9 @@ def forge_with_missing_parent(forger: Forger) -> str:
 INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     "signed by another key": (forge_with_wrong_key, "by another device"),
     "not signed": (forge_unsigned, "not signed"),
-    "edited after signing": (forge_edited_message, "does not fit the content"),
-    "tree swapped after signing": (forge_swapped_tree, "does not fit the content"),
-    "no frame": (forge_ordinary_commit, "of no log"),
+    "edited after signing": (forge_edited_message, "does not match the content"),
+    "tree swapped after signing": (forge_swapped_tree, "does not match the content"),
+    "no frame": (forge_ordinary_commit, "not a log segment"),
     "another space": (
         lambda f: f.write_segment(f.make_lines(1), overrides={"space": "other"}),
         "another log",
@@ -137,7 +136,7 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     ),
     "wrong hash": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"hash": "ab" * 32}),
-        "running hash",
+        "chain hash",
     ),
     "first too high": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"first": 2}),
@@ -145,29 +144,32 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     ),
     "last too high": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"last": 3}),
-        "another number",
+        "different number",
     ),
     "last too low": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"last": 1}),
-        "another number",
+        "different number",
     ),
     "last before first": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"last": 0}),
-        "out of order",
+        "sequence numbers are invalid",
     ),
     "first is 0": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"first": 0}),
-        "out of order",
+        "sequence numbers are invalid",
     ),
-    "reordered": (lambda f: f.write_segment(f.make_lines(3)[::-1]), "clock"),
-    "repeated": (lambda f: f.write_segment(f.make_lines(1) * 2), "clock"),
+    "reordered": (lambda f: f.write_segment(f.make_lines(3)[::-1]), "timestamp"),
+    "repeated": (lambda f: f.write_segment(f.make_lines(1) * 2), "timestamp"),
     "a gap": (forge_with_gap, "out of order|follows seq 2"),
-    "the same frame twice": (forge_replayed, "running hash|clock"),
+    "the same frame twice": (forge_replayed, "chain hash|timestamp"),
     "without its beginning": (forge_without_start, "follows seq 0"),
     "on a frame that is missing": (forge_with_missing_parent, "missing"),
-    "no final newline": (forge_truncated, "cut short"),
-    "no lines at all": (lambda f: f.write_segment(f.make_lines(1), blob=b""), "cut short"),
-    "an empty line": (lambda f: f.write_segment(f.make_lines(2), blob=b"\n\n"), "not an entry"),
+    "no final newline": (forge_truncated, "truncated"),
+    "no lines at all": (lambda f: f.write_segment(f.make_lines(1), blob=b""), "truncated"),
+    "an empty line": (
+        lambda f: f.write_segment(f.make_lines(2), blob=b"\n\n"),
+        "not a valid entry",
+    ),
     "CRLF": (
         forge_with_lines(make_valid_line, lambda f: make_raw_line(f, tail=b"}\r")),
         "canonical",
@@ -176,7 +178,7 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     "NaN": (forge_with_lines(lambda f: make_raw_line(f, ENVELOPE + b',"z":NaN')), "malformed"),
     "a float for a clock": (
         forge_with_lines(lambda f: make_raw_line(f).replace(b',"by"', b'.0,"by"')),
-        "not an entry",
+        "not a valid entry",
     ),
     "two clocks": (
         forge_with_lines(lambda f: make_raw_line(f, b'"at":1,' + ENVELOPE)),
@@ -186,16 +188,16 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
         forge_with_lines(
             lambda f: make_raw_line(f, ENVELOPE + b',"z":' + b"[" * 5000 + b"]" * 5000)
         ),
-        "nests",
+        "is nested",
     ),
     "a huge line": (
         forge_with_lines(
             lambda f: make_raw_line(f, ENVELOPE + b',"z":"' + b"x" * ENTRY_BYTES_MAX + b'"')
         ),
-        "longer",
+        "exceeds the entry size limit",
     ),
     "too many bytes": (forge_oversized, "limit"),
-    "a folder for entries": (forge_entries_as_directory, "missing"),
+    "a directory for entries": (forge_entries_as_directory, "missing"),
 }
 
 
@@ -268,7 +270,7 @@ def test_ref_not_named_after_replica_is_reported(world: World, space: LocalSpace
     space.objects.refs.set_ref("refs/waggle/main/0", oid)
     assert [item.replica for item in space.discover_logs()] == ["0"]
     assert len(list_visible_tasks(space.refresh_view())) == 1, "the log behind it counts"
-    assert "names no device" in verify_logs(space).problems[0].reason
+    assert "does not belong to a device" in verify_logs(space).problems[0].reason
 
 
 def test_segments_before_invalid_one_are_accepted_regardless_of_timing(
@@ -320,11 +322,11 @@ def test_rewound_ref_is_ignored(world: World, space: LocalSpace) -> None:
     forger.set_ref(second)
     assert space.discover_logs() == []
     forger.set_ref(first)
-    assert ["went back" in item.what for item in space.discover_logs()] == [True]
+    assert ["moved backward" in item.what for item in space.discover_logs()] == [True]
     assert len(list_visible_tasks(space.refresh_view())) == 4
     report = verify_logs(space)
     assert report.sound
-    assert "went back" in report.problems[0].reason
+    assert "moved backward" in report.problems[0].reason
     forger.set_ref(second)
     assert space.discover_logs() == []
 
@@ -443,7 +445,7 @@ def test_invalid_body_skips_only_its_entry(world: World, space: LocalSpace) -> N
     lines = []
     for fields in bodies:
         forger.at += 1
-        lines.append(put_clock(forger.at, encode_body("task.add", {"name": "eve"}, fields)))
+        lines.append(prepend_timestamp(forger.at, encode_body("task.add", {"name": "eve"}, fields)))
     forger.set_ref(forger.write_segment([*lines, forger.make_line(TaskAdd(title="right"))]))
     assert space.discover_logs() == []
     assert [task.body.title for task in list_visible_tasks(space.refresh_view())] == ["right"]
@@ -468,11 +470,11 @@ def test_unknown_kinds_and_fields_are_preserved(world: World, space: LocalSpace)
     """Lines from another version survive the segment, the log and a rebuild byte for byte."""
     forger = world.create_forger(space)
     forger.at += 1
-    unknown = put_clock(
+    unknown = prepend_timestamp(
         forger.at, encode_body("dance.waggle", {"name": "eve"}, {"new": [1, {"deep": None}]})
     )
     forger.at += 1
-    wider = put_clock(
+    wider = prepend_timestamp(
         forger.at, encode_body("task.add", {"name": "eve"}, {"title": "wider", "zeal": {"x": 1}})
     )
     forger.set_ref(forger.write_segment([unknown, wider]))

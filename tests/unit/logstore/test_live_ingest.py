@@ -147,7 +147,7 @@ def test_other_lines_under_signed_head_are_refused_without_fork_proof(
 @pytest.mark.parametrize(
     "bad",
     [b"[]", b'{"at":1,"by":{"name":"ann"},"kind":"a.b"}', b'{"at":%d,"x":%s}' % (2**60, b"[" * 99)],
-    ids=["no entry", "its clock goes back", "nested"],
+    ids=["not a valid entry", "its clock goes back", "nested"],
 )
 def test_invalid_line_is_refused_even_if_signed(bad: bytes, ingester: LiveIngester) -> None:
     writer = LiveWriter(1).append_lines(2)
@@ -611,23 +611,22 @@ def test_corrupt_buffered_line_is_not_read_and_proves_no_fork(
 
 INGESTER_SCRIPT = """
 import sys
-from tests.support.logstore.live_writers import LiveWriter as Voice, make_segment_reader as logs
-from waggle.state.registry import FOLDS
-from waggle.system import create_runtime as outside
-from waggle.logstore.live_ingest import LiveIngester as Listener
-from waggle.logstore.reader import LogReader
-from waggle.git.locate import find_repository as find
+from tests.support.logstore.live_writers import LiveWriter, make_segment_reader
+from waggle.git.locate import find_repository
+from waggle.logstore.live_ingest import LiveIngester
 from waggle.space import LocalSpace
+from waggle.state.registry import FOLDS
+from waggle.system import create_runtime
 
-space = LocalSpace(find(sys.argv[1], {}), "main", FOLDS, outside())
-node = Listener(space.store_dir, "main", space.journal, logs(space))
-voice = Voice(1).write(3000)
-ids = voice.ids()
-voice.ids = lambda: ids
-seq = max((head.seq for head in node.ends().values()), default=0)
+space = LocalSpace(find_repository(sys.argv[1], {}), "main", FOLDS, create_runtime())
+ingester = LiveIngester(space.store_dir, "main", space.journal, make_segment_reader(space))
+writer = LiveWriter(1).append_lines(3000)
+ids = writer.compute_ids()
+writer.compute_ids = lambda: ids
+seq = max((head.seq for head in ingester.get_heads().values()), default=0)
 while True:
-    seq += node.take(voice.say(seq + 1, seq + 3)).count
-    print(f"{seq:<999}", flush=True)  # so that it gets no further ahead than the pipe is long
+    seq += ingester.ingest_message(writer.make_message(seq + 1, seq + 3)).count
+    print(f"{seq:<999}", flush=True)  # long lines fill the pipe, so that it cannot run far ahead
 """
 
 

@@ -17,7 +17,7 @@ from waggle.secretscan.scanner import scan_text
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 
-PASSWORD = "correct-horse-7"
+PASSWORD = "correct-horse-7"  # noqa: S105 - made up
 """A secret that no pattern recognizes."""
 
 

@@ -149,16 +149,16 @@ WRITER_SCRIPT = """
 import os, sys
 from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
-from waggle.system import create_runtime as outside
+from waggle.system import create_runtime
 from waggle.log.entry import Agent
-from waggle.git.locate import find_repository as find
+from waggle.git.locate import find_repository
 from waggle.space import Draft, LocalSpace
-with LocalSpace(find(sys.argv[1], {}), "main", FOLDS, outside()) as space:
+with LocalSpace(find_repository(sys.argv[1], {}), "main", FOLDS, create_runtime()) as space:
     for n in range(40):
         space.append(Draft(body=TaskAdd(title=f"{sys.argv[2]} {n}")), Agent(name=sys.argv[2]))
         if n % 8 == int(sys.argv[2]):
-            space.seal()
-            space.digest()
+            space.commit_journal()
+            space.compute_digest()
 """
 
 
@@ -207,8 +207,8 @@ def write_config(store_dir: str, data: bytes) -> None:
         (b"content_bytes_max = 0", "content_bytes_max"),
         (b"content_bytes_max = true", "content_bytes_max"),
         (b"content_bytes_max = %d" % (CONTENT_BYTES_HARD_MAX + 1), "content_bytes_max"),
-        (b'trust = "listed"\noperators = ["\xff"]', "line 2 is no UTF-8"),
-        (b'[live]\nprefix = "refs/heads/waggle"', "prefix stands in the table [live]"),
+        (b'trust = "listed"\noperators = ["\xff"]', "line 2 is not valid UTF-8"),
+        (b'[live]\nprefix = "refs/heads/waggle"', "prefix is inside the table [live]"),
     ],
 )
 def test_invalid_settings_are_named_in_error(world: World, data: bytes, expected_text: str) -> None:

@@ -111,7 +111,7 @@ INVALID_RECORDS = {
     "signed by another key": replace(
         make_record(9), key=make_record(9, key=1).key, signature=make_record(9, key=1).signature
     ),
-    "another space's": replace(make_record(9), space="other"),
+    "another space": replace(make_record(9), space="other"),
     "oversize": replace(make_record(9), body=b" " * 300_000),
     "future-dated": make_record(9, at=NOW_MS + DRIFT_MS_MAX + 1),
 }
@@ -283,10 +283,10 @@ def test_detector_states_are_stored_for_other_processes(heartbeats: HeartbeatSto
 
 HEARTBEAT_SCRIPT = f"""
 import sys
-from waggle.store.heartbeats import HeartbeatStore as Beats
-beats = Beats(sys.argv[1], "main")
+from waggle.store.heartbeats import HeartbeatStore
+store = HeartbeatStore(sys.argv[1], "main")
 for number in range(50):
-    print(beats.renew("{OWN}", sys.argv[2], {NOW_MS}, lease=60).beat.counter)
+    print(store.renew_membership("{OWN}", sys.argv[2], {NOW_MS}, lease=60).heartbeat.counter)
 """
 
 

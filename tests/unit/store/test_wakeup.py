@@ -22,21 +22,21 @@ from waggle.store.wakeup import WakeupListener, hold_daemon_lock, is_daemon_runn
 TIMEOUT_S = 20
 DAEMON_SCRIPT = """
 import os, sys
-from waggle.store.wakeup import WakeupListener as Bell, hold_daemon_lock as claim
-with claim(sys.argv[1]):
-    bell = Bell(sys.argv[1], os.urandom)
+from waggle.store.wakeup import WakeupListener, hold_daemon_lock
+with hold_daemon_lock(sys.argv[1]):
+    listener = WakeupListener(sys.argv[1], os.urandom)
     print("open", flush=True)
     sys.stdin.readline()
-    bell.close()
+    listener.close()
 """
 WRITER_SCRIPT = """
 import os, sys
-from waggle.store.wakeup import wake_daemon as ring
-folder, name, count = sys.argv[1:]
+from waggle.store.wakeup import wake_daemon
+directory, name, count = sys.argv[1:]
 for number in range(int(count)):
-    with open(os.path.join(folder, f"{name}-{number}"), "w"):
+    with open(os.path.join(directory, f"{name}-{number}"), "w"):
         pass
-    ring(folder)
+    wake_daemon(directory)
 print("socket" in sys.modules)
 """
 
@@ -165,7 +165,7 @@ def test_second_daemon_is_refused_with_pid_of_first(tmp_path: Path) -> None:
     with run_daemon(tmp_path) as daemon:
         assert is_daemon_running(directory)
         with (
-            pytest.raises(WaggleError, match=f"process {daemon.pid} runs") as caught,
+            pytest.raises(WaggleError, match=f"process {daemon.pid} is already running") as caught,
             hold_daemon_lock(directory),
         ):
             pass
@@ -181,7 +181,9 @@ def test_daemon_lock_is_released_when_process_dies(tmp_path: Path) -> None:
         daemon.kill()
         daemon.wait()
         with hold_daemon_lock(str(tmp_path)):
-            raises_busy = pytest.raises(WaggleError, match=f"process {os.getpid()} runs")
+            raises_busy = pytest.raises(
+                WaggleError, match=f"process {os.getpid()} is already running"
+            )
             with raises_busy, hold_daemon_lock(str(tmp_path)):
                 pass
 

@@ -24,7 +24,7 @@ def test_two_projects_do_not_share_a_space() -> None:
 
 @pytest.mark.parametrize("project", ["", "ab", "AB" * 16, "x" * 32, "a" * 65])
 def test_invalid_project_id_is_rejected(project: str) -> None:
-    with pytest.raises(WaggleError, match="no project id"):
+    with pytest.raises(WaggleError, match="not a project id"):
         compute_space_key(project, "main")
 
 

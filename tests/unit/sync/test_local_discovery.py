@@ -97,7 +97,7 @@ def test_invalid_port_file_is_removed(discovery_dir: str, content: bytes) -> Non
 def test_directory_accessible_to_others_is_rejected(discovery_dir: str) -> None:
     os.chmod(discovery_dir, 0o711)  # noqa: S103 - the mode under test
     with (
-        pytest.raises(WaggleError, match="others than you"),
+        pytest.raises(WaggleError, match="other users can access"),
         reserve_endpoint(discovery_dir, "one"),
     ):
         pass
@@ -107,14 +107,14 @@ def test_symlink_to_a_directory_is_rejected(discovery_dir: str) -> None:
     link = os.path.join(discovery_dir, "link")
     os.mkdir(os.path.join(discovery_dir, "real"), 0o700)
     os.symlink("real", link)
-    with pytest.raises(WaggleError, match="no folder"), reserve_endpoint(link, "one"):
+    with pytest.raises(WaggleError, match="not a directory"), reserve_endpoint(link, "one"):
         pass
 
 
 def test_directory_that_cannot_be_created_is_rejected(discovery_dir: str) -> None:
     Path(discovery_dir, "file").touch()
     with (
-        pytest.raises(WaggleError, match="cannot meet"),
+        pytest.raises(WaggleError, match="cannot use"),
         reserve_endpoint(os.path.join(discovery_dir, "file", "x"), "one"),
     ):
         pass

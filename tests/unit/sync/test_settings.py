@@ -51,7 +51,7 @@ OPEN: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("name", OPEN)
 def test_unauthenticated_network_access_requires_opt_in(name: str) -> None:
-    with pytest.raises(WaggleError, match="whoever reaches this node writes") as caught:
+    with pytest.raises(WaggleError, match="anyone who can reach this daemon can write") as caught:
         validate_settings(LiveSettings(**OPEN[name]))
     assert "open = true" in caught.value.next_step
     validate_settings(LiveSettings(**OPEN[name], open=True))
@@ -63,7 +63,7 @@ def test_this_machine_needs_no_certificates(host: str) -> None:
 
 
 BAD: dict[str, LiveSettings] = {
-    "no endpoint": LiveSettings(listen=("7447",)),
+    "not a valid endpoint": LiveSettings(listen=("7447",)),
     "no port": LiveSettings(connect=("tcp/host",)),
     "a file": LiveSettings(connect=("unixsock-stream//run/x.sock",)),
     "a multicast link": LiveSettings(listen=("udp/224.0.0.1:7447",)),

@@ -16,12 +16,12 @@ from waggle.log.signed_lines import (
     SignedHead,
     SignedLines,
     Signer,
+    build_head_payload,
     sign_head,
     sign_lines,
     verify_signed_head,
     verify_signed_lines,
 )
-from waggle.log.signed_lines import build_head_payload as state
 from waggle.log.sshsig import sign_message, verify_message
 from waggle.utils.clock import (
     ENTRY_BYTES_MAX,
@@ -60,7 +60,7 @@ def sign_test_lines(first: int = 1) -> SignedLines:
 @pytest.mark.parametrize(
     ("name", "written"),
     [
-        ("statement", state("main", REPLICA, 3, compute_entry_ids()[-1])),
+        ("statement", build_head_payload("main", REPLICA, 3, compute_entry_ids()[-1])),
         ("signature", sign_test_lines().head.signature),
         ("said", msgspec.msgpack.encode(sign_test_lines())),
     ],
@@ -116,39 +116,39 @@ def test_signature_is_not_malleable() -> None:
     head = sign_test_lines().head
     point, scalar = head.signature[:32], int.from_bytes(head.signature[32:], "little")
     malleated = point + (scalar + ORDER).to_bytes(32, "little")
-    with pytest.raises(ValueError, match="does not fit"):
+    with pytest.raises(ValueError, match="does not match"):
         verify_signed_head(msgspec.structs.replace(head, signature=malleated))
 
 
 def test_head_and_ssh_signatures_are_not_interchangeable() -> None:
     head = sign_test_lines().head
-    signed = state("main", REPLICA, head.seq, head.hash)
+    signed = build_head_payload("main", REPLICA, head.seq, head.hash)
     armoured = sign_message(KEY, signed)
     begin, end = "-----BEGIN SSH SIGNATURE-----\n", "\n-----END SSH SIGNATURE-----"
     blob = base64.b64decode(armoured.removeprefix(begin).removesuffix(end))
-    with pytest.raises(ValueError, match="does not fit"):
+    with pytest.raises(ValueError, match="does not match"):
         verify_signed_head(msgspec.structs.replace(head, signature=blob[-64:]))
     text = base64.b64encode(blob[:-64] + head.signature).decode()
     rows = "\n".join(text[i : i + 70] for i in range(0, len(text), 70))
-    with pytest.raises(ValueError, match="does not fit"):
+    with pytest.raises(ValueError, match="does not match"):
         verify_message(f"{begin}{rows}{end}", signed)
 
 
 def test_statements_of_different_heads_differ() -> None:
     replica = "0" * 32
-    first = state("a", replica, 1, "0" * 64)
-    second = state("a0", replica, 1, "0" * 64)
-    assert len({first, second, state("a", replica, 256, "0" * 64)}) == 3
+    first = build_head_payload("a", replica, 1, "0" * 64)
+    second = build_head_payload("a0", replica, 1, "0" * 64)
+    assert len({first, second, build_head_payload("a", replica, 256, "0" * 64)}) == 3
 
 
 @pytest.mark.parametrize(
     ("first", "lines", "reason"),
     [
         (1, (), "holds 0 lines"),
-        (1, (b"{}",) * (SEGMENT_ENTRIES_MAX + 1), "lines; a run has"),
+        (1, (b"{}",) * (SEGMENT_ENTRIES_MAX + 1), "lines; a message must have"),
         (1, (b"x" * (ENTRY_BYTES_MAX + 1),), "a line of more than"),
         (1, (b"x" * ENTRY_BYTES_MAX,) * (SEGMENT_BYTES_MAX // ENTRY_BYTES_MAX), "bytes; the limit"),
-        (2, (b"{}",), "another number"),
+        (2, (b"{}",), "different number"),
     ],
 )
 def test_lines_beyond_a_limit_are_rejected(

@@ -182,7 +182,7 @@ def test_own_log_can_be_distrusted_and_still_written(world: World, space: LocalS
 
 
 def test_unaccepted_entries_are_read_only_once(world: World, space: LocalSpace) -> None:
-    """Only the new entries of a distrusted log are read, so earlier segments may even be missing."""
+    """Only the new entries of a distrusted log are read, so earlier segments may be missing."""
     forger = world.create_forger(space)
     append_decision(space, Distrust, forger.replica, last=0)
     first, second = forger.make_lines(2)
@@ -231,7 +231,7 @@ def test_decision_not_signed_by_operator_is_only_reported(world: World, space: L
     assert [(problem.seq, problem.harm) for problem in report.problems] == [
         (n, "note") for n in (1, 2, 3)
     ]
-    assert "no operator" in report.problems[0].reason
+    assert "not an operator" in report.problems[0].reason
     assert "signature" in report.problems[1].reason
 
 

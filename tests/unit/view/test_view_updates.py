@@ -294,7 +294,7 @@ def test_entry_corrupt_in_both_journal_and_git_is_reported(world: World, space: 
     world.close()
     again = world.open_space(space.repository)
     world.add_task(again, "next")
-    with pytest.raises(WaggleError, match="cannot be written the same again"):
+    with pytest.raises(WaggleError, match="cannot be reproduced"):
         again.commit_journal()
 
 
