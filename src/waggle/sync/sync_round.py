@@ -11,16 +11,12 @@ since it was fetched. Any other log that a remote lacks is relayed to it byte fo
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from waggle.git.remote_errors import Trouble, make_remote_failure
 from waggle.git.transport import FetchResult, PushResult
 from waggle.sync.receive import ReceiveResult
-
-if TYPE_CHECKING:
-    pass
 
 PUSHES_MAX = 6
 """The number of pushes to one remote in one sync.

@@ -19,7 +19,7 @@ import zenoh
 from tests.support.gossip.nodes import TIMEOUT_S, PeerGroup, wait_until
 
 from waggle.errors import WaggleError
-from waggle.sync.peer import Peer, PeerEvent, make_loop_waker
+from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, make_loop_waker
 from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, Key, compute_space_key
 from waggle.sync.zenoh import LiveSettings
 
@@ -343,7 +343,7 @@ def test_blocking_requester_stalls_neither_publisher_nor_link(open_peer: PeerFac
     ) as requester:
         try:
             victim.wait_for_peers(THREE)
-            queries = list[peers.SpaceQuery]()
+            queries = list[SpaceQuery]()
 
             def has_query() -> bool:
                 queries.extend(victim.peer.take_queries())

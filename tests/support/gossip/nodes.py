@@ -58,7 +58,7 @@ class PeerProcess:
         with self._changed:
             done = self._changed.wait_for(lambda: condition(self.events), TIMEOUT_S)
             assert done, (
-                f"{self.replica[:4]} timed out waiting for: {description}; it said {self.events[-20:]}"
+                f"{self.replica[:4]} timed out on: {description}; events: {self.events[-20:]}"
             )
 
     def wait_for_event(self, node: PeerProcess, kind: str, text: str = "", times: int = 1) -> None:

@@ -227,7 +227,7 @@ class Swarm:
         }
 
     def assert_converged(self) -> None:
-        """Wait until all writes have replicated, and check that the views are equal and complete."""
+        """Wait until all writes have replicated, and check that views are equal and complete."""
         acknowledged = set().union(*(device.acknowledged for device in self.devices))
         states = []
         for device in self.devices:

@@ -75,8 +75,8 @@ def test_valid_segment_yields_links() -> None:
         ({"last": 4}, LINES, "different number"),
         ({"last": 0}, [], "is empty"),
         ({"hash": "cc" * 32}, LINES, "chain hash"),
-        ({}, LINES[:2] + LINES[:1], "clock"),
-        ({}, [LINES[0], LINES[2], LINES[1]], "clock"),
+        ({}, LINES[:2] + LINES[:1], "timestamp"),
+        ({}, [LINES[0], LINES[2], LINES[1]], "timestamp"),
         (
             {"last": SEGMENT_ENTRIES_MAX + 1},
             LINES[:1] * (SEGMENT_ENTRIES_MAX + 1),

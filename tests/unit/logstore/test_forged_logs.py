@@ -152,11 +152,11 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     ),
     "last before first": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"last": 0}),
-        "sequence numbers are invalid",
+        "out of order",
     ),
     "first is 0": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"first": 0}),
-        "sequence numbers are invalid",
+        "out of order",
     ),
     "reordered": (lambda f: f.write_segment(f.make_lines(3)[::-1]), "timestamp"),
     "repeated": (lambda f: f.write_segment(f.make_lines(1) * 2), "timestamp"),
@@ -270,7 +270,7 @@ def test_ref_not_named_after_replica_is_reported(world: World, space: LocalSpace
     space.objects.refs.set_ref("refs/waggle/main/0", oid)
     assert [item.replica for item in space.discover_logs()] == ["0"]
     assert len(list_visible_tasks(space.refresh_view())) == 1, "the log behind it counts"
-    assert "does not belong to a device" in verify_logs(space).problems[0].reason
+    assert "does not name a device" in verify_logs(space).problems[0].reason
 
 
 def test_segments_before_invalid_one_are_accepted_regardless_of_timing(
@@ -326,7 +326,7 @@ def test_rewound_ref_is_ignored(world: World, space: LocalSpace) -> None:
     assert len(list_visible_tasks(space.refresh_view())) == 4
     report = verify_logs(space)
     assert report.sound
-    assert "moved backward" in report.problems[0].reason
+    assert "was rewound" in report.problems[0].reason
     forger.set_ref(second)
     assert space.discover_logs() == []
 

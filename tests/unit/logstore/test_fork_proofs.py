@@ -66,5 +66,5 @@ def test_two_signed_histories_prove_fork() -> None:
     ],
 )
 def test_invalid_proofs_are_rejected(log: tuple[str, str], proof: ForkProof) -> None:
-    with pytest.raises(ValueError, match=r"^its |^it is |signature|key"):
+    with pytest.raises(ValueError, match=r"^its |^it belongs |signature|key"):
         verify_proof(log, proof)
