@@ -61,7 +61,7 @@ async def ask_judge(
     """Ask an agent to answer `question` in a temporary checkout of `base`.
 
     The values are shown in their given order. `on_answer` receives the answer even if it is
-    unusable. Raises `failed` if the agent does not choose a value.
+    unusable or the judge is interrupted. Raises `failed` if the agent does not choose a value.
     """
     values = [side.value for side in question.sides]
     value_list = "\n".join(
@@ -77,8 +77,8 @@ async def ask_judge(
         log_path,
         timeout_s=JUDGE_TIMEOUT_S,
         run_label="judge",
+        on_answer=on_answer,
     )
-    on_answer(answer)
     command, summary = answer.command, answer.summary
     match = _FINAL_NUMBER.search(summary.last_message)
     if match is None or not 1 <= int(match[1]) <= len(values):
