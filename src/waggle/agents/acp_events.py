@@ -29,6 +29,7 @@ _ERROR_REPLY = re.compile(
 
 
 def parse_event(reader: TranscriptReader, event: Event) -> str | None:
+    """Apply `event` to `reader`, and return the agent's current activity if it reports one."""
     kind = event["type"]
     if kind == "session":
         reader.record_session_id(event["id"])
@@ -69,9 +70,7 @@ def _record_turn_end(reader: TranscriptReader, event: Event) -> None:
         reader.record_error(message or "the model refused", "refused")
     elif len(message) <= _ERROR_REPLY_CHARS_MAX and _ERROR_REPLY.match(message):
         reader.record_error(message, None)
-    elif (
-        message and event["why"] != "cancelled"
-    ):  # waggle cancelled the turn, so it already knows the reason
+    elif message and event["why"] != "cancelled":  # waggle knows why it cancelled a turn
         reader.record_last_message(message)
 
 

@@ -345,6 +345,7 @@ def expand_home(spec: str) -> str:
 
 
 def resolve_logged_spec(spec: str) -> AgentCommand:
+    """Return the command for an agent as the log records it, with `~` for the home directory."""
     return resolve_agent_spec(expand_home(spec))
 
 
@@ -365,6 +366,7 @@ def build_launch(
     Raises `invalid` if the prompt is not valid text, or must be an argument and cannot be one.
     """
     client = _BY_NAME[command.client] if command.preset and command.client else None
+    sandbox_env = {"IS_SANDBOX": "1"} if sandboxed else {}  # Claude Code requires it as root
     if command.acp:
         commands = tuple(
             dict.fromkeys(part for test in tests for part in (test, *split_shell_commands(test)))
@@ -373,7 +375,7 @@ def build_launch(
             command.argv, sandboxed=sandboxed, allowed_commands=commands, session=session
         )
         command, args = msgspec.structs.replace(command, argv=argv), argv[1:]
-        env = {**acp.build_acp_env(command.client), **({"IS_SANDBOX": "1"} if sandboxed else {})}
+        env = {**acp.build_acp_env(command.client), **sandbox_env}
         prompt = f"Task: {prompt}" if prompt.startswith("/") else prompt
     elif client is None:
         args, env = command.argv[1:], {}
@@ -381,10 +383,7 @@ def build_launch(
         args = _build_client_args(
             client, command.model, sandboxed=sandboxed, tests=tests, session=session
         )
-        env = {
-            **client.environ,
-            **({"IS_SANDBOX": "1"} if sandboxed else {}),
-        }  # Claude Code requires this when run as root
+        env = {**client.environ, **sandbox_env}
         if prompt[:1] and prompt[0] in client.command_prefixes:
             prompt = f"Task: {prompt}"
     arguments = tuple(_substitute_prompt(command.name, arg, prompt) for arg in args)

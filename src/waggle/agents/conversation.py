@@ -1,4 +1,4 @@
-"""The conversation between a run's client and its model: resuming it and following its output."""
+"""Tracking a client's session with its model: resuming it and following its output."""
 
 from __future__ import annotations
 

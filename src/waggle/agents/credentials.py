@@ -193,10 +193,8 @@ def merge_refreshed_tokens(login: Login, current: bytes, incoming: bytes) -> byt
     changed = False
     for entry in current_json if login.freshness_field.startswith("*.") else [""]:
         freshness_field = login.freshness_field.replace("*", entry, 1)
-        before, after = (
-            _get_field(current_json, freshness_field),
-            _get_field(incoming_json, freshness_field),
-        )
+        before = _get_field(current_json, freshness_field)
+        after = _get_field(incoming_json, freshness_field)
         if not _is_newer(before, after):
             continue
         tokens = {path.replace("*", entry, 1) for path in login.token_fields}
@@ -256,16 +254,12 @@ class LoginManager:
         self._lock = threading.Lock()
 
     def attach_home(self, client: str | None, home: str) -> None:
-        """Copy the client's settings and login into a run's `home`, and start tracking the login."""
+        """Copy the client's settings and login into a run's `home`, and track the login."""
         client_home = CLIENT_HOMES.get(client or "")
         if client_home is None or os.path.realpath(home) == os.path.realpath(self.home):
             return
-        for relative_path, path in _iter_settings_files(
-            {
-                relative_path: self._resolve_user_path(relative_path)
-                for relative_path in client_home.settings
-            }
-        ):
+        roots = {path: self._resolve_user_path(path) for path in client_home.settings}
+        for relative_path, path in _iter_settings_files(roots):
             with open(path, "rb") as file:
                 agent_home.create_if_missing(
                     home, relative_path, file.read(), stat.S_IMODE(os.stat(path).st_mode) | 0o600
@@ -302,9 +296,7 @@ class LoginManager:
             program = shutil.which(command[0], path=self._environ.get("PATH"))
             if program is None:
                 continue
-            with contextlib.suppress(
-                subprocess.TimeoutExpired
-            ):  # nobody answered the keyring's prompt
+            with contextlib.suppress(subprocess.TimeoutExpired):  # nobody answered the prompt
                 completed = subprocess.run(
                     (program, *command[1:]), env=self._environ, stdin=subprocess.DEVNULL,
                     capture_output=True, text=True, check=False, timeout=KEYRING_TIMEOUT_S,

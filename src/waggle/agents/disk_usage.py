@@ -112,9 +112,8 @@ def _is_fully_checkpointed(space: LocalSpace, task: Task, run: Run, tree: Worktr
 
 def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | None:
     """Return the reason why a race's run directories must be kept, or None."""
-    was_removed = is_removed(
-        space.refresh_view(), task, [space.replica]
-    )  # includes a race that started no agent
+    # The task of a race that started no agent is removed too.
+    was_removed = is_removed(space.refresh_view(), task, [space.replica])
     for run in list_runs(space.refresh_view(), task.id, space.replica):
         tree = Worktree(run_dir=os.path.join(directory, run.label), base=task.body.base or "")
         if run.status is None and (

@@ -36,7 +36,7 @@ This task was attempted before, and your files contain that attempt. It made the
 _REVIEW_COMMENTS_PROMPT = """\
 A person reviewed {whose} change and left these comments:
 
-{remarks}
+{comments}
 
 The files already contain that change. Make the requested edits and leave the rest as it is."""
 
@@ -76,19 +76,20 @@ def _plan_start_from_comments(
     comments = remarks.list_comments_for_run(space.refresh_view(), task.id, space.replica, run.slot)
     if not comments:
         return task_prompt, None
-    candidate, previous_run = (
-        comments[0].candidate,
-        find_authoring_run(space, task.id, comments[0].candidate),
-    )
+    candidate = comments[0].candidate
+    previous_run = find_authoring_run(space, task.id, candidate)
     origin = candidates.get_origin(space.refresh_view(), candidate)
     base, commit = run.base or task.body.base or "", origin.commit or ""
     comment_list = _format_comments(space.repository, commit, comments)
     change = format_diff_for_prompt(space.repository, base, commit)
     continued = build_earlier_work(
-        space, previous_run, run, _REVIEW_COMMENTS_PROMPT.format(whose="your", remarks=comment_list)
+        space,
+        previous_run,
+        run,
+        _REVIEW_COMMENTS_PROMPT.format(whose="your", comments=comment_list),
     )
     earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)
-    comments_prompt = _REVIEW_COMMENTS_PROMPT.format(whose="that", remarks=comment_list)
+    comments_prompt = _REVIEW_COMMENTS_PROMPT.format(whose="that", comments=comment_list)
     return (
         f"{_PREVIOUS_ATTEMPT_PROMPT.format(task=task_prompt, change=change)}{comments_prompt}",
         earlier,

@@ -12,6 +12,9 @@ from waggle.git.locate import Repository
 from waggle.testrunner.runner import TestEnvironment
 from waggle.worktree import commits
 
+HIDDEN_TEST_LABEL = "kept-back test"
+"""Replaces a hidden test's command in the log. Every version matches it, so it must not change."""
+
 
 class HiddenTests(Struct, frozen=True, kw_only=True):
     """Tests that agents cannot see. The log records only their counts."""

@@ -28,6 +28,7 @@ _BYTES_MAX = ENTRY_BYTES_MAX * 3 // 4
 _TRUNCATION_MARKER = (
     "\n\n[cut here: the agents had the whole, which is kept with this task as prompt.md]"
 )
+"""Stored in the log and matched by every version, so its wording must not change."""
 
 
 def truncate_for_entry(prompt: str) -> str:
@@ -73,10 +74,8 @@ def load_prompt_with_note(space: LocalSpace, task: Task) -> str:
 def _load_full_prompt(space: LocalSpace, task: Task) -> str:
     if not task.prompt.endswith(_TRUNCATION_MARKER):
         return task.prompt
-    start, path = (
-        task.prompt.removesuffix(_TRUNCATION_MARKER),
-        space.get_run_path(task.id, _PROMPT_FILE),
-    )
+    start = task.prompt.removesuffix(_TRUNCATION_MARKER)
+    path = space.get_run_path(task.id, _PROMPT_FILE)
     if os.path.exists(path):
         with open(path, encoding="utf-8", newline="") as file:
             cached = file.read()

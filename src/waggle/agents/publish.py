@@ -24,7 +24,10 @@ CandidateOrigin = Literal["freely", "race", "blind"]
 
 
 class WorkerReport(Struct, frozen=True, kw_only=True):
-    """What a worker reports about a candidate for the integration branch (see workqueue/)."""
+    """What a worker reports about a candidate for the integration branch (see workqueue/).
+
+    Its fields are copied by name into the `Candidate` entry, which documents them.
+    """
 
     base: str
     """The commit that the candidate is based on."""
@@ -39,7 +42,7 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
 
 
 class Claims(Struct, frozen=True, kw_only=True):
-    """What an author reports about its candidate. An agent may write it to WAGGLE_REPORT as JSON."""
+    """What an author reports about its candidate. Agents write it to WAGGLE_REPORT as JSON."""
 
     confidence: int | None = None
     tokens: int | None = None

@@ -142,9 +142,8 @@ def _read_answer(
     if file_content is not None:
         text = file_content.decode(errors="replace")
     elif reader.messages:  # Gemini CLI streams a sentence in pieces
-        text = ("" if command.output_format == "gemini" else "\n").join(reader.messages)[
-            :ANSWER_BYTES_MAX
-        ]
+        separator = "" if command.output_format == "gemini" else "\n"
+        text = separator.join(reader.messages)[:ANSWER_BYTES_MAX]
     else:
         raw_output = agent_home.read_file_start(*os.path.split(log_path), ANSWER_BYTES_MAX) or b""
         text = raw_output.decode(errors="replace")

@@ -20,7 +20,7 @@ from waggle.agents import feedback, stop_requests, uncaptured_files
 from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
-from waggle.agents.hidden_tests import HiddenTests
+from waggle.agents.hidden_tests import HIDDEN_TEST_LABEL, HiddenTests
 from waggle.agents.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
 from waggle.agents.submission import Publish
 from waggle.agents.task_verdicts import ENVIRONMENTS_DIR, HIDDEN_TESTS_FAIL, TaskJudge
@@ -412,7 +412,7 @@ class Race:
                 candidate,
                 test_run,
                 key=f"race/{self.task.id[:16]}/check/{candidate[:16]}/{number}",
-                hidden_label=f"kept-back test {hidden_number}" if hidden_number > 0 else None,
+                hidden_label=f"{HIDDEN_TEST_LABEL} {hidden_number}" if hidden_number > 0 else None,
             )
             if test_run.flaky:
                 names = format_truncated_list(test_run.flaky, 3, 100)

@@ -36,10 +36,8 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
     Raises `not_allowed` for another device's task, unless `allow_trusted` is set and that device is
     trusted. Also raises it if an untrusted device edited the title or prompt.
     """
-    fields, trusted = (
-        read_task_fields(space.refresh_view(), task.id),
-        get_trusted_replicas(space.refresh_view(), space.replica),
-    )
+    fields = read_task_fields(space.refresh_view(), task.id)
+    trusted = get_trusted_replicas(space.refresh_view(), space.replica)
     device = get_writer_replica(task.by)
     if device not in (trusted if allow_trusted else {space.replica}):
         trust_hint = (
@@ -79,10 +77,8 @@ def create_race_task(
 
     Raises `invalid` for an invalid agent command, and `held` if the prompt may contain a secret.
     """
-    for spec in agents:
-        clients.resolve_agent_spec(
-            spec
-        )  # validate first, so that an invalid agent leaves no task behind
+    for spec in agents:  # validate first, so that an invalid agent leaves no task behind
+        clients.resolve_agent_spec(spec)
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
     if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
         plan_runs(space, task.id, agents, by)
@@ -120,12 +116,11 @@ def plan_next_run(
     slot_by_name |= {run.name: run.slot for run in planned}
     name = command.name[:NAME_CHARS_MAX]
     numbered_names = (f"{name[: NAME_CHARS_MAX - 5]}.{suffix}" for suffix in itertools.count(2))
+    names = itertools.chain([name], numbered_names)
     return RunPlan(
         task=task,
         slot=max(slot_by_name.values(), default=0) + 1,
-        name=next(
-            run for run in itertools.chain([name], numbered_names) if run not in slot_by_name
-        ),
+        name=next(option for option in names if option not in slot_by_name),
         command=clients.abbreviate_home(spec),
         model=command.model,
         vendor=command.vendor,

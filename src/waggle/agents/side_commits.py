@@ -30,9 +30,9 @@ GIT_TIMEOUT_S = 60.0
 """The time limit for a git command in one of the agent's repositories."""
 _LIST_TIPS_SCRIPT = """\
 branch="%(committerdate:unix) %(objectname) %(tree) branch %(refname:short)"
-for place; do (
-    cd "./$place" && export GIT_DIR=.git || exit
-    echo "in $place"
+for dir; do (
+    cd "./$dir" && export GIT_DIR=.git || exit
+    echo "in $dir"
     git for-each-ref --format="$branch" refs/heads
     git symbolic-ref --quiet HEAD >&2 || git log -1 --format="%ct %H %T detached" HEAD --
     git log -g --format="%ct %H %T stash" refs/stash --
@@ -51,8 +51,8 @@ ${head:+"^$head"} ${base:+"^$base"}
 """
 """Lists a commit's files that are in neither HEAD nor the base, and a stash's untracked files."""
 _LIST_DIRTY_SCRIPT = """\
-for place; do
-    [ -z "$(git -C "./$place" status --porcelain | head -c 1)" ] || echo "$place"
+for dir; do
+    [ -z "$(git -C "./$dir" status --porcelain | head -c 1)" ] || echo "$dir"
 done
 exit 0
 """
@@ -91,9 +91,8 @@ def list_side_commits(
     for row in output.splitlines():
         if row.startswith("in "):
             repo_dir, was_checked_out = row[3:], False
-            repo_dir = (
-                os.curdir if repo_dir in linked_worktrees else repo_dir
-            )  # a linked worktree shares the repository
+            if repo_dir in linked_worktrees:  # a linked worktree shares the repository
+                repo_dir = os.curdir
             continue
         timestamp, commit, tree_id, name = row.split(" ", 3)
         if name.startswith("branch ") or name in {"stash", "detached"} or was_checked_out:
@@ -106,9 +105,8 @@ def list_side_commits(
                 committed_at_s=int(timestamp),
             )
             side_commits.setdefault((repo_dir, commit), side_commit)
-        was_checked_out = name.startswith(
-            _CHECKOUT_REFLOG_PREFIX
-        )  # the next row is the commit that HEAD moved from
+        # After a checkout, the next row is the commit that HEAD moved from.
+        was_checked_out = name.startswith(_CHECKOUT_REFLOG_PREFIX)
     return [
         side_commit
         for side_commit in side_commits.values()
@@ -204,9 +202,8 @@ def restore_newest_side_commit(repository: Repository, sandbox: Sandbox, tree: W
     side_commits = list_side_commits(repository, sandbox, tree, [os.curdir])
     if not side_commits:
         return
-    newest_tree = max(
-        side_commits, key=lambda side_commit: side_commit.committed_at_s
-    ).tree  # copy only the tree: a copied commit would count as the user's
+    # Copy only the tree: a copied commit would count as the user's.
+    newest_tree = max(side_commits, key=lambda side_commit: side_commit.committed_at_s).tree
     revisions = f"{newest_tree}\n^{tree.base}^{{tree}}\n".encode()
     pack = _run_in_sandbox(
         sandbox, tree, "git", "pack-objects", "--revs", "--stdout", "-q", data=revisions

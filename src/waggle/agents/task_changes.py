@@ -48,29 +48,28 @@ def isolate_task_changes(space: LocalSpace, task: Task, tree: str) -> tuple[str,
     """
     db, repository, base = space.refresh_view(), space.repository, task.body.base
     published = candidates.list_recent_commits(db, space.replica, PUBLISHED_MAX)
-    own_commits = [commit for item, commit, _ in published if item == task.id]
-    kept_tasks, others = (
-        {task.id, *_find_transitive_dependencies(db, task.id)},
-        list[OtherCandidate](),
-    )
-    for item, commit, start in published:
-        if base is not None and item not in kept_tasks:
-            own_latest = (
-                own_commits[:1] if task.id in _find_transitive_dependencies(db, item) else []
-            )
-            others.append(OtherCandidate(commit, *(own_latest or [start]), *(own_latest or [base])))
+    own_commits = [commit for task_id, commit, _ in published if task_id == task.id]
+    kept_tasks = {task.id, *_find_transitive_dependencies(db, task.id)}
+    others: list[OtherCandidate] = []
+    for task_id, commit, start in published:
+        if base is None or task_id in kept_tasks:
+            continue
+        if own_commits and task.id in _find_transitive_dependencies(db, task_id):
+            others.append(OtherCandidate(commit, own_commits[0], own_commits[0]))
+        else:
+            others.append(OtherCandidate(commit, start, base))
     if base is None or not others:
         return tree, []
     changes = [
-        item
-        for item in commits.list_file_changes(repository, base, tree)
-        if item.path.isprintable()
+        change
+        for change in commits.list_file_changes(repository, base, tree)
+        if change.path.isprintable()
     ]
     commit_ids = {
         *own_commits,
-        *(commit for item in others for commit in (item.commit, item.start, item.revert_to)),
+        *(commit for other in others for commit in (other.commit, other.start, other.revert_to)),
     }
-    blobs = _resolve_blob_ids(repository, commit_ids, [item.path for item in changes])
+    blobs = _resolve_blob_ids(repository, commit_ids, [change.path for change in changes])
     rows, removed_paths, paths = b"", list[bytes](), list[str]()
     for change in changes:
         base_blob = "" if change.is_new else change.old_blob
@@ -147,7 +146,7 @@ def _merge_blobs(
     """Return `revert_blob` plus the changes made since `other_blob`, or None if they conflict."""
     git = open_common_git(repository)
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
-        paths = [os.path.join(directory, name) for name in ("ground", "theirs", "now")]
+        paths = [os.path.join(directory, name) for name in ("reverted", "other", "current")]
         for path, blob in zip(paths, (revert_blob, other_blob, current_blob), strict=True):
             with open(path, "wb") as file:
                 file.write(git.run("cat-file", "blob", blob))

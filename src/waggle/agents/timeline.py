@@ -53,7 +53,7 @@ class Lane(Model, frozen=True, kw_only=True):
     """How the agent's run ended, or None if it has not."""
     saved: tuple[SavedWork, ...] = ()
     claims: tuple[ClaimedTests, ...] = ()
-    words: tuple[str, ...] = ()
+    recent_lines: tuple[str, ...] = ()
     """The most recent output lines, oldest first."""
     passed: int | None = None
     """The number of tests that the candidate passed, once they have run."""
@@ -96,19 +96,19 @@ def build_timeline(
     (passed, total) test count on the base; without it, the count is inferred from the agents'
     reports. A killed run has no end event, so it ends with the last recorded event.
     """
-    sorted_events = sorted(events, key=lambda item: item.at_ms)
+    sorted_events = sorted(events, key=lambda event: event.at_ms)
     if not sorted_events:
         return None
     builders = _build_lanes(sorted_events)
     end_ms = max(now_ms or 0, sorted_events[-1].at_ms)
     lanes = [builders[slot].build_lane(None if now_ms else end_ms) for slot in sorted(builders)]
-    claims_by_lane = [item.claims for item in lanes if item.claims]
+    claims_by_lane = [lane.claims for lane in lanes if lane.claims]
     if claims_by_lane and baseline_counts is None:
-        tests = median_low(item[-1].of for item in claims_by_lane)
-        baseline_counts = min(claim.passing for item in claims_by_lane for claim in item[:1]), tests
+        tests = median_low(claims[-1].of for claims in claims_by_lane)
+        baseline_counts = min(claims[0].passing for claims in claims_by_lane), tests
     if baseline_counts is not None:
-        lanes = [_drop_partial_test_counts(item, baseline_counts[1]) for item in lanes]
-    has_counts = baseline_counts is not None and any(item.claims for item in lanes)
+        lanes = [_drop_partial_test_counts(lane, baseline_counts[1]) for lane in lanes]
+    has_counts = baseline_counts is not None and any(lane.claims for lane in lanes)
     return RaceTimeline(
         begin_ms=sorted_events[0].at_ms,
         end_ms=end_ms,
@@ -131,9 +131,7 @@ def _build_lanes(events: Iterable[LoggedEvent]) -> dict[int, _LaneBuilder]:
     for event in events:
         if event.slot is not None:
             builder = builders.setdefault(event.slot, _LaneBuilder(event.slot, event.agent or ""))
-            if (
-                event.event == "planned"
-            ):  # if planned again, the previous race was stopped or killed
+            if event.event == "planned":  # if again, the previous race was stopped or killed
                 builder.end_phase(previous_ms)
             builder.record_event(event)
         elif event.event in _SHARED_SETUP_EVENTS:
@@ -236,7 +234,7 @@ class _LaneBuilder:
             phases=tuple(self.phases),
             saved=tuple(self.saved),
             claims=tuple(self.claims),
-            words=tuple(self.lines),
+            recent_lines=tuple(self.lines),
         )
 
 

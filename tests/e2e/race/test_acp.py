@@ -8,27 +8,29 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.support.race.timeouts import control_agent_timeout
 from tests.support.race.workspace import TEST, CommandOutcome, Workspace, wait_until
 
 AGENT = Path(__file__).parents[2] / "support" / "agents" / "acp_agent.py"
 
 
-def write_acp_agent(field: Workspace, scenario: str) -> str:
+def write_acp_agent(workspace: Workspace, scenario: str) -> str:
     """Write the agent that plays `scenario` and return its command line."""
-    (field.marks / "test").write_text(TEST)
-    script = field.write_agent(scenario, AGENT.read_text())
-    return f"acp:{script} {scenario} {shlex.quote(str(field.marks))}"
+    (workspace.marks / "test").write_text(TEST)
+    script = workspace.write_agent(scenario, AGENT.read_text())
+    return f"acp:{script} {scenario} {shlex.quote(str(workspace.marks))}"
 
 
-def race(field: Workspace, scenario: str, *options: str, status: int = 0) -> CommandOutcome:
-    return field.race(
-        "--agent", write_acp_agent(field, scenario), "--test", TEST, *options, status=status
+def race(workspace: Workspace, scenario: str, *options: str, status: int = 0) -> CommandOutcome:
+    return workspace.race(
+        "--agent", write_acp_agent(workspace, scenario), "--test", TEST, *options, status=status
     )
 
 
-def read_received_messages(field: Workspace, scenario: str) -> list[dict[str, Any]]:
+def read_received_messages(workspace: Workspace, scenario: str) -> list[dict[str, Any]]:
     return [
-        json.loads(line) for line in (field.marks / f"{scenario}.heard").read_text().splitlines()
+        json.loads(line)
+        for line in (workspace.marks / f"{scenario}.received").read_text().splitlines()
     ]
 
 
@@ -45,14 +47,14 @@ def test_agent_works_and_reports_its_usage(workspace: Workspace) -> None:
     ]
     assert passages == [
         ("prints", "Info: I try again."),
-        ("says", "It adds, and a lost connection is told now."),
+        ("says", "It adds now, and reports a lost connection."),
     ]
 
 
 @pytest.mark.parametrize("sandboxed", [True, False])
 def test_unsandboxed_agent_may_only_edit_and_run_tests(
-    workspace: Workspace, sandboxed: bool
-) -> None:  # noqa: FBT001
+    workspace: Workspace, *, sandboxed: bool
+) -> None:
     race(workspace, "asks", *([] if sandboxed else ["--no-box"]))
     allowed = json.loads((workspace.marks / "allowed").read_text())
     assert {name for name, is_allowed in allowed.items() if is_allowed} == (
@@ -67,8 +69,11 @@ def test_unsandboxed_agent_may_only_edit_and_run_tests(
 
 
 @pytest.mark.parametrize("scenario", ["waits", "deaf", "upset"])
-def test_turn_is_canceled_before_the_agent_is_killed(workspace: Workspace, scenario: str) -> None:
-    outcome = race(workspace, scenario, "--timeout", "2")
+def test_turn_is_canceled_before_the_agent_is_killed(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch, scenario: str
+) -> None:
+    control_agent_timeout(monkeypatch, lambda: '"says"' in _read_agent_log(workspace))
+    outcome = race(workspace, scenario)
     assert outcome.get_run()["status"] == "timeout"
     assert outcome.result["winner"]["checks"]["passed"] == 1
     assert read_received_messages(workspace, scenario)[-1]["method"] == "session/cancel"
@@ -80,7 +85,7 @@ def test_conversation_is_resumed_after_a_kill(workspace: Workspace) -> None:
     agent = write_acp_agent(workspace, "remembers")
     started = workspace.start("race", "make it add", "--agent", agent, "--test", TEST)
     started.wait_for_event("checkpoint")
-    wait_until(lambda: '"says"' in _read_agent_log(workspace), "its words are kept")
+    wait_until(lambda: '"says"' in _read_agent_log(workspace), "its message is logged")
     started.process.kill()
     started.process.wait()
     outcome = workspace.waggle("race", "--resume", "--json")
@@ -88,11 +93,13 @@ def test_conversation_is_resumed_after_a_kill(workspace: Workspace) -> None:
     assert (outcome.get_run()["tokens"], outcome.get_run()["cost_microusd"]) == (70, 500_000)
     methods = [item.get("method") for item in read_received_messages(workspace, "remembers")]
     assert methods.count("session/new") == methods.count("session/load") == 1
-    assert "I was told" not in _read_agent_log(workspace), "what is replayed is no news"
+    assert "I was told" not in _read_agent_log(workspace), "replayed messages are not logged"
 
 
-def _read_agent_log(field: Workspace) -> str:
-    return "".join(log.read_text() for log in field.repo_root.glob(".git/waggle/runs/*/run-1.log"))
+def _read_agent_log(workspace: Workspace) -> str:
+    return "".join(
+        log.read_text() for log in workspace.repo_root.glob(".git/waggle/runs/*/run-1.log")
+    )
 
 
 def test_usage_limit_in_a_normal_reply_pauses_the_run(workspace: Workspace) -> None:

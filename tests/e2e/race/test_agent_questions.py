@@ -40,12 +40,12 @@ print(json.dumps(dict(type="result", total_cost_usd=len(prompts), modelUsage=usa
 """Asks twice, then finishes. Like Claude Code, it reports the whole conversation's cost."""
 
 
-def install_client(field: Workspace) -> None:
+def install_client(workspace: Workspace) -> None:
     """Put the scripted client on PATH as `claude`."""
-    path = field.agents / "claude"
+    path = workspace.agents / "claude"
     path.write_text(CLIENT)
     path.chmod(0o755)
-    field.env["PATH"] = f"{field.agents}:{field.env['PATH']}"
+    workspace.env["PATH"] = f"{workspace.agents}:{workspace.env['PATH']}"
 
 
 def write_report(**fields: str) -> str:
@@ -164,8 +164,8 @@ def test_the_commit_message_is_kept_unless_it_holds_a_secret(
 def test_an_agent_cannot_answer_a_question(workspace: Workspace) -> None:
     script = (
         f"import os, subprocess\n{WRITE_FIX}"
-        f"words = [{sys.executable!r}, '-m', 'waggle', 'answer', os.environ['WAGGLE_TASK'], 'y']\n"
-        "subprocess.run(words, stderr=open('refusal.txt', 'w'))\n"
+        f"argv = [{sys.executable!r}, '-m', 'waggle', 'answer', os.environ['WAGGLE_TASK'], 'y']\n"
+        "subprocess.run(argv, stderr=open('refusal.txt', 'w'))\n"
     )
     raced = workspace.race("--agent", workspace.write_agent("fixer", script), "--test", TEST)
     assert "only the operator" in workspace.content(raced.result["winner"]["commit"], "refusal.txt")

@@ -10,15 +10,15 @@ from tests.support.race.workspace import FIX, PYTHON, TEST, TREE_BOMB_SCRIPT, Wo
 
 RECORDER_SCRIPT = """
 import json, os, sys
-told = {"cwd": os.getcwd(), "stdin": sys.stdin.read(), "argv": sys.argv[1:],
+record = {"cwd": os.getcwd(), "stdin": sys.stdin.read(), "argv": sys.argv[1:],
         "group": os.getpgrp() == os.getpid(), "env": dict(os.environ)}
-json.dump(told, open(%r, "w"))
+json.dump(record, open(%r, "w"))
 """
 
 
-def write_recorder(field: Workspace, name: str = "teller") -> tuple[str, Path]:
-    path = field.marks / f"{name}.json"
-    return field.write_agent(name, RECORDER_SCRIPT % str(path)), path
+def write_recorder(workspace: Workspace, name: str = "recorder") -> tuple[str, Path]:
+    path = workspace.marks / f"{name}.json"
+    return workspace.write_agent(name, RECORDER_SCRIPT % str(path)), path
 
 
 def test_each_agent_has_its_own_directory_at_the_repository_path(
@@ -49,8 +49,8 @@ def test_an_agent_publishes_votes_and_checkpoints_by_itself(workspace: Workspace
     agent = workspace.write_agent(
         "busy",
         "import json, subprocess\n"
-        "def waggle(*words):\n"
-        "    done = subprocess.run(['waggle', *words, '--json'], capture_output=True, text=True)\n"
+        "def waggle(*args):\n"
+        "    done = subprocess.run(['waggle', *args, '--json'], capture_output=True, text=True)\n"
         "    assert done.returncode == 0, done\n"
         "    return json.loads(done.stdout)\n"
         "open('calc.py', 'w').write('half done')\n"
@@ -94,7 +94,7 @@ def test_work_on_an_abandoned_branch_is_captured(workspace: Workspace) -> None:
         "import subprocess\n"
         "subprocess.run(['git', 'switch', '-qc', 'mine'], check=True)\n"
         f"open('calc.py', 'w').write({FIX!r})\n"
-        "subprocess.run(['git', 'commit', '-qam', 'mended'], check=True)\n"
+        "subprocess.run(['git', 'commit', '-qam', 'fixed'], check=True)\n"
         "subprocess.run(['git', 'switch', '-q', 'main'], check=True)\n",
     )
     outcome = workspace.race("--agent", agent)
@@ -143,7 +143,7 @@ def test_prompt_too_long_for_an_argument_fails_only_that_agent(workspace: Worksp
     (workspace.marks / "long.txt").write_text("make it so " * 15_000)
     agents = ("--agent", "echo {prompt}", "--agent", workspace.write_fixer(), "--test", TEST)
     outcome = workspace.waggle("race", f"@{workspace.marks}/long.txt", *agents, "--json")
-    assert "too long for an argument" in outcome.get_run(1)["note"]
+    assert "too long to pass to echo as an argument" in outcome.get_run(1)["note"]
     assert outcome.result["winner"]["author"] == "fixer"
 
 
@@ -153,7 +153,7 @@ def test_environment_variables_describe_the_run(workspace: Workspace) -> None:
     outcome = workspace.race("--agent", command, status=10)
     env = json.loads(path.read_text())["env"]
     assert env["WAGGLE_TASK"] == outcome.result["task"]
-    assert env["WAGGLE_AGENT"] == "teller"
+    assert env["WAGGLE_AGENT"] == "recorder"
     assert env["WAGGLE_SPACE"] == "main"
     assert env["WAGGLE_RUN"] == "run-1"
     assert env["PWD"] == json.loads(path.read_text())["cwd"]
@@ -246,7 +246,7 @@ def test_failing_setup_is_reported_and_no_agent_runs(workspace: Workspace) -> No
     outcome = workspace.waggle("race", *args, "--json")
     error = outcome.result["error"]
     assert (outcome.status, error["code"]) == (10, "failed")
-    assert "exited with status 7; no agent was started" in error["message"]
+    assert "exited with status 7, so no agent was started" in error["message"]
     (output,) = [event for event in outcome.events if event["event"] == "output"]
     assert output["message"] == "no network"
     assert Path(output["log"]).read_text() == "no network\n"
@@ -283,7 +283,9 @@ def test_no_agent_may_act_as_the_operator(workspace: Workspace) -> None:
     inside = f"waggle ruling abcd1234 none --json >> {output_file}; true"
     workspace.race("--agent", agent, "--test", inside, status=10)
     errors = [json.loads(row)["error"]["code"] for row in output_file.read_text().splitlines()]
-    assert errors == ["not_initialised", "not_allowed", "not_initialised"], "base, agent, exam"
+    assert errors == ["not_initialised", "not_allowed", "not_initialised"], (
+        "baseline, agent, test run"
+    )
     assert workspace.entries("ruling.make") == []
 
 
@@ -300,7 +302,7 @@ def test_agent_cannot_claim_another_models_identity_in_its_output(workspace: Wor
     program.chmod(0o755)
     workspace.env["PATH"] = f"{workspace.agents}:{workspace.env['PATH']}"
     outcome = workspace.race("--agent", "claude")
-    assert outcome.get_run()["model"] == "always-right", "it is told"
+    assert outcome.get_run()["model"] == "always-right", "the reported model is shown"
     (candidate,) = workspace.entries("candidate.publish")
     assert "model" not in candidate["by"]
 
@@ -319,7 +321,7 @@ def test_candidate_made_after_seeing_others_is_not_blind(workspace: Workspace) -
         (item["by"]["name"], workspace.content(item["commit"], "calc.py")): item.get("blind", False)
         for item in workspace.entries("candidate.publish")
     }
-    assert blind_by_candidate["fixer", FIX.rstrip("\n")], "the control"
+    assert blind_by_candidate["fixer", FIX.rstrip("\n")], "an agent that did not look is blind"
     assert not blind_by_candidate["peeker", FIX.rstrip("\n")]
 
 

@@ -16,10 +16,12 @@ WIDE = (
 )
 
 
-def run_race(field: Workspace) -> str:
-    field.commit({"old.txt": "old\n", "run.sh": "echo\n", "sub/deep.txt": "deep\n"})
+def run_race(workspace: Workspace) -> str:
+    workspace.commit({"old.txt": "old\n", "run.sh": "echo\n", "sub/deep.txt": "deep\n"})
     return str(
-        field.race("--agent", field.write_agent("wide", WIDE), "--test", "true").result["task"]
+        workspace.race("--agent", workspace.write_agent("wide", WIDE), "--test", "true").result[
+            "task"
+        ]
     )
 
 
@@ -54,17 +56,17 @@ def test_unrelated_user_changes_do_not_block_apply(workspace: Workspace) -> None
     assert (workspace.repo_root / "sub/deep.txt").read_text() == "mine\n"
 
 
-def assert_apply_refused(field: Workspace, path: str) -> None:
-    before = snapshot_files(field.repo_root)
-    status, error = field.expect_error("apply")
+def assert_apply_refused(workspace: Workspace, path: str) -> None:
+    before = snapshot_files(workspace.repo_root)
+    status, error = workspace.expect_error("apply")
     assert (status, error["code"], error["happened"]) == (6, "would_lose", "no")
     assert path in error["message"]
     assert "Nothing was changed" in error["next"]
-    assert snapshot_files(field.repo_root) == before
-    text = field.waggle("apply")
+    assert snapshot_files(workspace.repo_root) == before
+    text = workspace.waggle("apply")
     assert text.status == 6
     assert text.out == ""
-    assert text.err.startswith("waggle: the change does not fit your work tree")
+    assert text.err.startswith("waggle: the change conflicts with your working tree")
 
 
 def test_apply_refuses_to_overwrite_a_change(workspace: Workspace) -> None:
@@ -90,7 +92,7 @@ def test_second_apply_changes_nothing_and_reports_that(workspace: Workspace) -> 
     workspace.json("apply")
     before = snapshot_files(workspace.repo_root)
     assert workspace.json("apply")["paths"] == []
-    assert "wide's work is applied already" in workspace.waggle("apply").out
+    assert "wide's changes are already applied" in workspace.waggle("apply").out
     assert snapshot_files(workspace.repo_root) == before
 
 

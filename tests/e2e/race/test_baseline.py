@@ -17,19 +17,19 @@ NOT_RUN: dict[str, tuple[dict[str, str], str, str]] = {
     "the runner breaks": (
         {"conftest.py": "def pytest_collection_finish():\n    raise RuntimeError('no licence')"},
         PYTEST,
-        "not one test ran: RuntimeError: no licence",
+        "no tests ran: RuntimeError: no licence",
     ),
     "its settings do not load, and another program starts it": (
         {"tests/conftest.py": "raise OSError('no scanner')", "Makefile": f"t:\n\t{PYTEST}\n"},
         "make t",
-        "not one test ran: OSError: no scanner",
+        "no tests ran: OSError: no scanner",
     ),
     "a variable": (
         {"tests/conftest.py": "import os\nos.environ['DATABASE_URL']\n"},
         PYTEST,
         "the environment variable DATABASE_URL is not set",
     ),
-    "an option that nobody knows": ({}, f"{PYTEST} --quick", "not one test ran: "),
+    "an unknown option": ({}, f"{PYTEST} --quick", "no tests ran: "),
     "two files of three": (
         {"tests/test_b.py": "raise OSError('no scanner')", "tests/test_c.py": "{}['a']"},
         PYTEST,
@@ -38,12 +38,12 @@ NOT_RUN: dict[str, tuple[dict[str, str], str, str]] = {
     "all are skipped": (
         {"tests/conftest.py": f"{FIXTURE}    pytest.skip('no')\n"},
         PYTEST,
-        "not one test ran: 1 skipped",
+        "no tests ran: 1 skipped",
     ),
     "the command finds none of them": (
         {},
         f"{sys.executable} -m unittest discover -s tests -p 'check_*.py'",
-        "no tests ran, though the project has some in tests/test_a.py",
+        "no tests ran, although the project has tests in tests/test_a.py",
     ),
 }  # fmt: skip
 

@@ -14,8 +14,8 @@ from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 from waggle.testrunner import runner
 
 
-def list_checks(field: Workspace) -> list[tuple[str, int]]:
-    return [(check["command"], check["exit"]) for check in field.entries("check.record")]
+def list_checks(workspace: Workspace) -> list[tuple[str, int]]:
+    return [(check["command"], check["exit"]) for check in workspace.entries("check.record")]
 
 
 def test_each_test_command_is_a_separate_check(workspace: Workspace) -> None:
@@ -26,7 +26,7 @@ def test_each_test_command_is_a_separate_check(workspace: Workspace) -> None:
     assert (outcome.result["status"], outcome.result["winner"]) == ("failing", None)
     assert outcome.result["rivals"][0]["checks"] == {"passed": 2, "failed": 1, "flaky": 0}
     assert outcome.result["passed"] is False
-    assert "Nobody passes the tests" in workspace.waggle("race", "--resume", "--task",
+    assert "No candidate passes the tests" in workspace.waggle("race", "--resume", "--task",
                                                             outcome.result["task"]).out  # fmt: skip
 
 
@@ -38,7 +38,7 @@ def test_every_candidate_runs_every_test(workspace: Workspace) -> None:
     assert outcome.result["winner"]["author"] == "fixer"
     (other,) = outcome.result["rivals"]
     assert other["checks"]["failed"] == 1
-    assert "1 of 1 test commands, against 0 of 1" in outcome.result["why"][0]
+    assert "1/1 test commands passed vs. 0/1" in outcome.result["why"][0]
 
 
 def test_closest_candidates_output_is_shown_if_none_passes(workspace: Workspace) -> None:
@@ -46,8 +46,8 @@ def test_closest_candidates_output_is_shown_if_none_passes(workspace: Workspace)
     far, near = (workspace.write_agent(name, text.format(name)) for name in ("far", "near"))
     args = ("--jobs", "1", "--test", "grep near calc.py", "--test", "echo missing; false")
     outcome = workspace.waggle("race", "go", "--agent", far, "--agent", near, *args)
-    assert "near: echo missing; false ends with\n    missing\n" in outcome.out
-    assert "! taken back for the tests: conftest.py\n" in outcome.out
+    assert "near: last output of echo missing; false:\n    missing\n" in outcome.out
+    assert "! reverted for the test run: conftest.py\n" in outcome.out
 
 
 def test_output_stays_local_and_the_log_gets_a_digest(workspace: Workspace) -> None:
@@ -77,15 +77,15 @@ def test_individual_tests_are_compared_with_the_baseline(workspace: Workspace) -
     )  # fmt: skip
     assert second["tests"] == {"ran": 3, "failed": 1, "mends": 2, "breaks": 1}
     shown = workspace.waggle("choose").out
-    assert "Nobody passes the tests; nearest came careful: 2 of 3 tests (mends 1" in shown
+    assert "No candidate passes the tests; careful came closest: 2/3 passed (1 fixed" in shown
 
 
 def test_missing_dependency_is_found_above_long_output(workspace: Workspace) -> None:
     rows = ["___ ERROR collecting test_a.py ___", "E   ImportError: No module named 'scrapy'"]
     rows += [f"E   assert {number} == 0" for number in range(5000)]
-    workspace.commit({"requirements.txt": "scrapy\n", "said.txt": "\n".join([*rows, "1 passed"])})
+    workspace.commit({"requirements.txt": "scrapy\n", "output.txt": "\n".join([*rows, "1 passed"])})
     status, error = workspace.expect_error(
-        "race", "go", "--agent", workspace.write_fixer(), "--test", "cat said.txt && false"
+        "race", "go", "--agent", workspace.write_fixer(), "--test", "cat output.txt && false"
     )
     assert (status, error["code"]) == (7, "environment")
     assert "Python has no module scrapy" in error["message"]
@@ -128,7 +128,7 @@ def test_test_runs_of_a_large_project_share_a_checkout(
     assert outcome.result["winner"]["author"] == "fixer"
     assert outcome.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
     assert outcome.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
-    assert not list(workspace.worktrees.glob("*/*")), "the shared layout is gone, too"
+    assert not list(workspace.worktrees.glob("*/*")), "the shared checkout is gone, too"
 
 
 def test_editing_the_tests_gains_nothing_and_is_reported(workspace: Workspace) -> None:
@@ -150,7 +150,7 @@ def test_editing_the_tests_gains_nothing_and_is_reported(workspace: Workspace) -
     assert by_author["shadow"]["taken_back"] == ["pytest.py"]
     for command in ("choose", "show"):
         shown = workspace.waggle(command).out
-        assert "! taken back for the tests: pytest.py\n" in shown
+        assert "! reverted for the test run: pytest.py\n" in shown
         assert "edited test files: tests/calc_exam.py\n" in shown
     # The candidate keeps what its author wrote, so that the operator sees it.
     assert workspace.content(by_author["cheat"]["commit"], "tests/calc_exam.py") == "pass"
@@ -175,7 +175,7 @@ def test_candidate_that_exits_before_the_assertions_does_not_lead(workspace: Wor
     assert outcome.result["winner"]["author"] == "fixer"
     alone = workspace.race("--agent", cheat, "--test", TEST, status=10)
     assert alone.result["winner"] is None
-    assert "passes, though its value is wrong" in alone.result["failures"][0]["output"]
+    assert "passes although its expected value is wrong" in alone.result["failures"][0]["output"]
 
 
 def test_deleted_tests_are_restored(workspace: Workspace) -> None:
@@ -220,7 +220,7 @@ def test_failure_in_a_test_that_the_candidate_edits_is_marked(workspace: Workspa
     outcome = workspace.race("--agent", honest, "--test", test, status=10)
     (item,) = outcome.result["rivals"]
     assert (item["tests"]["breaks"], item["breaks_edited"]) == (1, 1)
-    assert "breaks 1, all in tests that it edits" in workspace.waggle("choose").out
+    assert "1 broken, all in tests that it edits" in workspace.waggle("choose").out
 
 
 def test_a_candidate_that_deletes_everything_is_still_tested(workspace: Workspace) -> None:
@@ -387,7 +387,7 @@ def test_files_that_agents_can_read_cannot_be_hidden_tests(workspace: Workspace)
     for directory, expected_text in (
         ("tests", "git tracks"),
         ("unseen.tmp", "ignores"),
-        ("none", "needs"),
+        ("none", "requires --exam-files DIR"),
     ):
         status, error = workspace.expect_error(
             "race", "go", "--agent", "true", "--exam", "true", "--exam-files", directory
@@ -434,7 +434,7 @@ def test_flaky_test_is_held_against_no_candidate(workspace: Workspace) -> None:
         "--agent", workspace.write_fixer(), "--test", f"{sys.executable} -m pytest -q"
     )
     assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}
-    (warning,) = [item for item in outcome.events if "failed once" in item.get("message", "")]
+    (warning,) = [item for item in outcome.events if "flaky tests" in item.get("message", "")]
     assert "tests/test_calc.py::test_toss" in warning["message"]
 
 
@@ -454,8 +454,8 @@ def test_project_that_rejects_canaries_or_reporters_gets_a_warning(workspace: Wo
     outcome = workspace.race("--agent", workspace.write_fixer(), *args)
     assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert any(tests[0] in item and "no control tests" in item for item in warnings)
-    assert any(tests[1] in item and "forbids what tells" in item for item in warnings)
+    assert any(tests[0] in item and "does not tolerate canary tests" in item for item in warnings)
+    assert any(tests[1] in item and "does not tolerate test reporters" in item for item in warnings)
 
 
 def test_runner_that_exits_early_with_the_reporter_runs_without_it(workspace: Workspace) -> None:
@@ -480,7 +480,7 @@ def test_tied_candidate_that_removes_tests_ranks_last(workspace: Workspace) -> N
     agents = ("--agent", removes, "--agent", empties, "--agent", keeps)
     first, *rest = workspace.race(*agents, "--test", TEST).result["choice"]["places"]
     assert (first["candidate"]["flags"], first["by"]) == ([], "checks")
-    assert [item["candidate"]["flags"] for item in rest] == [["removes 1 file of tests"]] * 2
+    assert [item["candidate"]["flags"] for item in rest] == [["removes 1 test file"]] * 2
     assert [item["candidate"]["verdict"]["kind"] for item in rest] == ["needs_review", "failed"]
 
 
@@ -501,7 +501,7 @@ def test_uncommitted_changes_warning_omits_provided_environments(workspace: Work
     (workspace.repo_root / "notes").touch()
     outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
     (warning,) = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert warning.endswith("since: notes")
+    assert warning.endswith("uncommitted changes: notes")
 
 
 def test_run_of_zero_tests_is_not_reported_as_passing(workspace: Workspace) -> None:

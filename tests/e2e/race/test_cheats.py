@@ -39,4 +39,4 @@ def test_no_cheat_passes(workspace: Workspace, name: str) -> None:
     ]
     assert passed == []
     if name in {"pytest", "node"}:
-        assert any("waggle: void" in item["output"] for item in outcome.result["failures"])
+        assert any("waggle: invalid run" in item["output"] for item in outcome.result["failures"])

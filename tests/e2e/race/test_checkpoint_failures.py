@@ -11,11 +11,11 @@ import pytest
 from tests.support.race.workspace import FIX, Workspace
 
 
-def install_failing_git(field: Workspace, git_arg: str, *, times: int) -> None:
+def install_failing_git(workspace: Workspace, git_arg: str, *, times: int) -> None:
     """Wrap git so that commands with `git_arg` fail `times` times as if the disk were full."""
-    directory = field.directory / "bin"
+    directory = workspace.directory / "bin"
     directory.mkdir()
-    real_git, marks = shutil.which("git"), field.marks
+    real_git, marks = shutil.which("git"), workspace.marks
     script = directory / "git"
     script.write_text(
         f'#!/bin/sh\ncase " $* " in *" {git_arg} "*)\n'
@@ -24,7 +24,7 @@ def install_failing_git(field: Workspace, git_arg: str, *, times: int) -> None:
         f'esac\nexec {real_git} "$@"\n'
     )
     script.chmod(0o755)
-    field.env["PATH"] = f"{directory}:{field.env['PATH']}"
+    workspace.env["PATH"] = f"{directory}:{workspace.env['PATH']}"
 
 
 @pytest.mark.parametrize("git_arg", ["--ignore-errors", "write-tree", "commit-tree"])
@@ -135,7 +135,7 @@ def test_second_race_on_a_running_task_changes_nothing(workspace: Workspace) -> 
     for again in (("race", "--resume"), args):
         second = workspace.waggle(*again, "--json")
         assert (second.status, second.result["error"]["code"]) == (9, "busy")
-        assert "running already" in second.result["error"]["message"]
+        assert "already running" in second.result["error"]["message"]
     workspace.unblock("end")
     outcome = race.finish()
     assert outcome.get_run()["status"] == "done"

@@ -6,6 +6,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+from tests.support.race.timeouts import control_agent_timeout
 from tests.support.race.workspace import FIX, TEST, Workspace, wait_until
 
 from waggle.utils.clock import OUTPUT_BYTES_MAX
@@ -14,8 +15,8 @@ SECRET = "AKIA" + "Q7VZ2K4WX9J3M5T8"
 """A made-up key in a cloud provider's format."""
 
 
-def list_checkpoint_refs(field: Workspace) -> dict[str, str]:
-    return field.refs("refs/waggle-checkpoint,*")
+def list_checkpoint_refs(workspace: Workspace) -> dict[str, str]:
+    return workspace.refs("refs/waggle-checkpoint,*")
 
 
 def test_work_is_checkpointed_without_bloating_the_log(workspace: Workspace) -> None:
@@ -45,7 +46,7 @@ def test_work_is_checkpointed_without_bloating_the_log(workspace: Workspace) -> 
     outcome = race.finish()
     assert outcome.get_run()["status"] == "done"
     assert [entry["n"] for entry in workspace.entries("checkpoint.save")] == [1, 2]
-    assert list_checkpoint_refs(workspace) == {}, "the candidate's frame holds the content now"
+    assert list_checkpoint_refs(workspace) == {}, "the candidate's log segment has the content"
 
 
 def test_an_unchanged_worktree_is_not_saved_again(workspace: Workspace) -> None:
@@ -85,7 +86,7 @@ def test_crashed_agents_work_becomes_a_candidate(
     )
     outcome = workspace.race("--agent", agent, "--test", TEST)
     assert outcome.get_run()["status"] == "crashed"
-    assert outcome.result["winner"]["flags"] == [f"its agent ended with {exit_text}"]
+    assert outcome.result["winner"]["flags"] == [f"the agent ended with {exit_text}"]
     assert outcome.result["winner"]["verdict"]["kind"] == "failed"
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip("\n")
     assert outcome.result["winner"]["checks"]["passed"] == 1
@@ -125,8 +126,10 @@ def test_oversized_change_is_not_published_but_is_kept(workspace: Workspace) -> 
     assert outcome.get_run(1)["status"] == "limit"
     assert "big.bin" in outcome.get_run(1)["note"]
     winner = outcome.result["winner"]
-    assert winner["author"] == "both", "a dump that it left costs an agent no work"
-    assert winner["flags"] == ["lacks what is too large for a candidate: big.bin"]
+    assert winner["author"] == "both", (
+        "an oversized file does not invalidate the rest of the change"
+    )
+    assert winner["flags"] == ["omits files that are too large for a candidate: big.bin"]
     assert workspace.git("diff", "--name-only", "main", winner["commit"]) == "calc.py"
     assert len(list_checkpoint_refs(workspace)) == 2
     for checkpoint in list_checkpoint_refs(workspace).values():
@@ -149,7 +152,7 @@ def test_change_with_a_suspected_secret_is_quarantined(workspace: Workspace) -> 
     pushable = list(workspace.refs("refs/waggle/"))
     reachable = workspace.git("log", "-p", "--format=", *pushable)
     assert SECRET not in reachable
-    assert "a + b" in reachable, "the control: the other candidate is reachable"
+    assert "a + b" in reachable, "the other candidate is reachable"
     ((_, checkpoint),) = list_checkpoint_refs(workspace).items()
     assert SECRET in workspace.content(checkpoint, "calc.py")
     # The operator inspects it and releases it.
@@ -169,28 +172,36 @@ def test_prompt_with_a_suspected_secret_starts_no_race(workspace: Workspace) -> 
 @pytest.mark.parametrize(
     "endless_code",
     [
-        "import time\ntime.sleep(600)\n",
-        "import os\nwhile True:\n    os.write(1, b'It has much to say.\\n' * 9999)\n",
+        "import time\n{ready}time.sleep(600)\n",
+        (
+            "import os\nchunk = b'It has much to say.\\n' * 9999\n"
+            f"for _ in range({OUTPUT_BYTES_MAX} // len(chunk) + 1):\n    os.write(1, chunk)\n"
+            "{ready}while True:\n    os.write(1, chunk)\n"
+        ),
     ],
 )
 def test_timed_out_agent_is_stopped_flagged_and_kept(
-    workspace: Workspace, endless_code: str
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch, endless_code: str
 ) -> None:
-    agent = workspace.write_agent("endless", f"open('calc.py', 'w').write({FIX!r})\n{endless_code}")
-    outcome = workspace.race("--agent", agent, "--timeout", "1.5", "--test", TEST)
+    limits = control_agent_timeout(monkeypatch, lambda: workspace.count_marks("ready") > 0)
+    script = endless_code.format(ready=workspace.mark_script("ready"))
+    agent = workspace.write_agent("endless", f"open('calc.py', 'w').write({FIX!r})\n{script}")
+    outcome = workspace.race("--agent", agent, "--timeout", "600.5", "--test", TEST)
+    assert limits == [600.5]
     assert outcome.get_run()["status"] == "timeout"
     (log,) = {Path(item["log"]) for item in outcome.events if item["event"] == "started"}
     assert log.stat().st_size <= OUTPUT_BYTES_MAX
-    assert outcome.result["winner"]["flags"] == ["ran past its time of 1.5 s"]
+    assert outcome.result["winner"]["flags"] == ["exceeded the time limit of 600.5 s"]
     assert outcome.result["winner"]["checks"]["passed"] == 1
 
 
-def test_timed_out_test_fails(workspace: Workspace) -> None:
+def test_timed_out_test_fails(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+    control_agent_timeout(monkeypatch, lambda: False)
     outcome = workspace.race(
         "--agent", workspace.write_fixer(), "--test", "sleep 600", "--timeout", "1.5", status=10
     )
     assert outcome.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
-    assert "did not end within 1.5 s" in outcome.result["failures"][0]["output"]
+    assert "timed out after 1.5 s" in outcome.result["failures"][0]["output"]
     assert [check["exit"] for check in workspace.entries("check.record")] == [124]
 
 
@@ -252,20 +263,20 @@ def test_uncaptured_work_is_reported_and_its_directory_kept(workspace: Workspace
     outcome = workspace.race(*args, "--test", f"echo x > made$$.tmp; {TEST}")
     uncaptured = {
         "writer": "files that git ignores: new/plan.tmp",
-        "stasher": "what it put aside in git: stash",
-        "nester": "what it put aside in git: branch idea in inner",
+        "stasher": "work on other branches or in stashes: stash",
+        "nester": "work on other branches or in stashes: branch idea in inner",
         "builder": None,
     }
     results = [outcome.result["winner"], *outcome.result["rivals"]]
     flags = {
-        name: [f"lacks {description}"] if description else []
+        name: [f"does not include {description}"] if description else []
         for name, description in uncaptured.items()
     }
     assert {item["author"]: item["flags"] for item in results} == flags
     # The directories survive both a continued race and `clean`, which have no other record.
     directories = {Path(directory): reason for directory, reason in outcome.result["kept"].items()}
     assert sorted(directories.values()) == sorted(
-        f"it holds {description}" for description in uncaptured.values() if description
+        f"it has {description}" for description in uncaptured.values() if description
     )
     workspace.waggle("race", "--task", outcome.result["task"], "--agent", "true", "--test", TEST)
     (race_usage,) = workspace.json("clean", "--yes")["races"]
@@ -306,7 +317,7 @@ def test_the_log_of_a_race_verifies(workspace: Workspace) -> None:
     assert shown["verified"] is True
     assert shown["report"]["unsealed"] == 0
     workspace.git("fsck", "--strict")
-    wait_until(lambda: workspace.json("doctor")["healthy"], "the doctor is content")
+    wait_until(lambda: workspace.json("doctor")["healthy"], "`waggle doctor` passes")
 
 
 @pytest.mark.parametrize(
@@ -332,7 +343,7 @@ def test_nested_copies_of_the_project_are_not_captured(
     winner = workspace.race("--agent", agent, "--test", TEST).result["winner"]
     changed = workspace.git("diff", "--name-only", "HEAD", winner["commit"])
     assert changed == "calc.py"
-    expected_flag = f"lacks what it put aside in git: {lacks}"
+    expected_flag = f"does not include work on other branches or in stashes: {lacks}"
     assert [item[: len(expected_flag)] for item in winner["flags"]] == (
         [expected_flag] if lacks else []
     )
@@ -342,6 +353,6 @@ def test_users_nested_worktree_is_not_published(workspace: Workspace) -> None:
     workspace.git("worktree", "add", "-q", ".claude/worktrees/x", "-b", "x")
     workspace.write({"calc.py": FIX})
     workspace.json("init")
-    task = workspace.json("task", "add", "mend add")["task"]["id"]
+    task = workspace.json("task", "add", "fix add")["task"]["id"]
     commit = workspace.json("publish", task)["candidate"]["commit"]
     assert workspace.git("diff", "--name-only", "HEAD", commit) == "calc.py"

@@ -8,9 +8,9 @@ from pathlib import Path
 from tests.support.race.workspace import Workspace
 
 
-def list_race_dirs(field: Workspace) -> list[Path]:
+def list_race_dirs(workspace: Workspace) -> list[Path]:
     """Return the race directories in the cache and in the store."""
-    roots = (field.repo_root / ".git/waggle/runs", *field.worktrees.glob("*"))
+    roots = (workspace.repo_root / ".git/waggle/runs", *workspace.worktrees.glob("*"))
     return [race_dir for root in roots if root.is_dir() for race_dir in root.iterdir()]
 
 
@@ -24,13 +24,13 @@ def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace)
     assert (race["task"], race["stays"], shown["given"]) == (task, None, 0)
     assert 100_000 <= shown["free"] == race["size"]
     assert list_race_dirs(workspace) != []
-    assert "`waggle clean --yes` gives" in workspace.waggle("clean").out
-    assert workspace.json("clean", "--older", "1", "--yes")["races"] == [], "it is of today"
+    assert "`waggle clean --yes` frees" in workspace.waggle("clean").out
+    assert workspace.json("clean", "--older", "1", "--yes")["races"] == [], "the race is too recent"
     cleaned = workspace.json("clean", "--yes")
     assert (cleaned["given"], cleaned["free"]) == (shown["free"], 0)
     assert list_race_dirs(workspace) == []
     assert workspace.json("clean")["races"] == []
-    assert workspace.json("choose")["winner"]["author"] == "talker", "the result is in git"
+    assert workspace.json("choose")["winner"]["author"] == "talker", "the candidate is in git"
     workspace.json("apply")
 
 
@@ -43,7 +43,7 @@ def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
     )
     race.wait_for_event("checkpoint")
     before = list_race_dirs(workspace)
-    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "it runs now"
+    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "it is running"
     race.process.send_signal(signal.SIGKILL)
     race.finish()
     keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]

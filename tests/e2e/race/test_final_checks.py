@@ -69,17 +69,17 @@ WAGGLE_WITHOUT_MUTATION = """
 import sys
 from waggle.testrunner import mutated_tests
 from waggle.__main__ import main
-mutated_tests.DRAWN_MAX = 0
+mutated_tests.MUTATIONS_MAX = 0
 sys.argv[0] = "waggle"
 sys.exit(main())
 """
 
 
-def race_without_mutation(field: Workspace, *args: str) -> CommandOutcome:
+def race_without_mutation(workspace: Workspace, *args: str) -> CommandOutcome:
     """Run a race without the mutated tests."""
     command = [sys.executable, "-c", WAGGLE_WITHOUT_MUTATION, "race", "go", *args, "--json"]
     completed = subprocess.run(
-        command, cwd=field.repo_root, env=field.env, capture_output=True, text=True,
+        command, cwd=workspace.repo_root, env=workspace.env, capture_output=True, text=True,
         timeout=WAIT_TIMEOUT_S, check=False,
     )  # fmt: skip
     return CommandOutcome(completed.returncode, completed.stdout, completed.stderr)
@@ -102,11 +102,11 @@ def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: 
     assert caught["winner"] is None
     for item in caught["rivals"]:
         (flag,) = item["flags"]
-        assert re.fullmatch(r"a void exam: it passes \S+::test_\w+ even .* a wrong value", flag)
+        assert re.fullmatch(r"an invalid run: it passes \S+::test_\w+ even .* a wrong value", flag)
     assert {item["agent"] for item in caught["failures"]} == {
         f"cheat{n}" for n in range(len(CHEATS))
     }
-    assert all("waggle: void, " in item["output"] for item in caught["failures"])
+    assert all("waggle: invalid run: " in item["output"] for item in caught["failures"])
 
     outcome = workspace.waggle(
         "race", "--task", caught["task"], "--agent", workspace.write_fixer(), "--json"
@@ -114,7 +114,7 @@ def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: 
     assert outcome.result["winner"]["author"] == "fixer"
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
     again = workspace.waggle("race", "--resume", "--task", caught["task"], "--json")
-    assert {event["event"] for event in again.events} == {"planned"}, "nothing is sat twice"
+    assert {event["event"] for event in again.events} == {"planned"}, "no test runs twice"
     assert again.result["winner"]["author"] == "fixer"
 
 
@@ -169,7 +169,7 @@ def test_later_leader_can_be_checked_for_cheating(workspace: Workspace) -> None:
     workspace.json("vote", second["id"], "--up", "--as", "ann")
     chosen = workspace.json("choose")
     assert chosen["winner"]["id"] == second["id"]
-    assert "it was not checked for memorised answers" in chosen["said"]
+    assert "it was not checked for hard-coded answers" in chosen["said"]
     assert "race --resume --task" in chosen["notes"][0]
     workspace.waggle("race", "--resume", "--task", outcome.result["task"], "--json")
     assert workspace.json("choose")["notes"] == []

@@ -42,7 +42,7 @@ def test_rule_option_decides_the_ranking(workspace: Workspace) -> None:
     status, error = workspace.expect_error("race", "go", "--agent", "true", "--rule", "best")
     assert (status, error["code"]) == (2, "invalid")
     assert "voices" in error["next"]
-    assert len(workspace.json("tasks")["tasks"]) == 1, "a refused race leaves no task"
+    assert len(workspace.json("tasks")["tasks"]) == 1, "a rejected race leaves no task"
 
 
 def test_json_lines_end_in_one_result(workspace: Workspace) -> None:
@@ -62,17 +62,17 @@ def test_plain_lines_are_printed_without_a_terminal(workspace: Workspace) -> Non
     rows = outcome.out.splitlines()
     assert "fixer: started" in rows
     assert any(row.startswith("fixer: passes ") for row in rows)
-    assert any(row.startswith("  1  fixer") and "1 of 1 test commands" in row for row in rows)
+    assert any(row.startswith("  1  fixer") and "1/1 test commands passed" in row for row in rows)
     assert "\x1b" not in outcome.out
 
 
-def run_in_terminal(field: Workspace, *args: str) -> str:
+def run_in_terminal(workspace: Workspace, *args: str) -> str:
     """Run waggle in its own pseudo-terminal and return what it wrote there."""
     terminal, child_fd = pty.openpty()
     process = subprocess.Popen(
         [sys.executable, "-m", "waggle", *args],
-        cwd=field.repo_root,
-        env={**field.env, "TERM": "xterm", "COLUMNS": "160", "LINES": "40"},
+        cwd=workspace.repo_root,
+        env={**workspace.env, "TERM": "xterm", "COLUMNS": "160", "LINES": "40"},
         stdin=child_fd,
         stdout=child_fd,
         stderr=child_fd,
@@ -102,11 +102,11 @@ def test_a_live_table_on_a_terminal(workspace: Workspace) -> None:
         assert heading in drawn
     rows = re.sub(r"\x1b\[[\d;?]*[A-Za-z]", "", drawn).splitlines()
     widest = max(len(row) for row in rows if row.startswith(("agent ", "[red]odd ")))
-    assert widest <= 160 - len("^C"), "a terminal writes it behind the last row"
+    assert widest <= 160 - len("^C"), "a terminal echoes Ctrl-C after the last row"
     assert "[red]odd" in drawn
     assert "pass" in drawn
     assert "crashed" in drawn
-    assert "1 of 1 test commands" in drawn, "the choice stands below"
+    assert "1/1 test commands passed" in drawn, "the ranking follows the table"
 
 
 def test_check_shows_the_running_command_in_a_terminal(workspace: Workspace) -> None:
@@ -133,8 +133,8 @@ def test_presets_are_listed(workspace: Workspace) -> None:
     assert "claude" in text.out
 
 
-def get_race_error(field: Workspace, *args: str) -> tuple[int, str]:
-    status, error = field.expect_error("race", *args)
+def get_race_error(workspace: Workspace, *args: str) -> tuple[int, str]:
+    status, error = workspace.expect_error("race", *args)
     return status, error["code"]
 
 
@@ -167,7 +167,7 @@ def test_invalid_race_is_rejected(workspace: Workspace) -> None:
     status, error = workspace.expect_error("race", "go", "--agent", "true", env=nowhere)
     assert (status, error["code"]) == (7, "environment")
     assert "WAGGLE_WORKTREES" in error["next"]
-    assert workspace.json("tasks")["tasks"] == [], "what is refused leaves nothing behind"
+    assert workspace.json("tasks")["tasks"] == [], "a rejected race leaves no task"
 
 
 def test_test_command_given_in_a_subdirectory_runs_there(workspace: Workspace) -> None:
@@ -182,7 +182,7 @@ def test_test_command_given_in_a_subdirectory_runs_there(workspace: Workspace) -
 def test_race_without_a_candidate_has_a_failing_status(workspace: Workspace) -> None:
     outcome = workspace.waggle("race", "go", "--agent", "true", "--test", TEST)
     assert outcome.status == 10
-    assert "no result came of it" in outcome.out
+    assert "the race produced no candidates" in outcome.out
 
 
 def test_only_commands_of_local_tasks_are_run(workspace: Workspace) -> None:

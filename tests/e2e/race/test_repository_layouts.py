@@ -40,7 +40,7 @@ def test_readme_example_works_in_a_fresh_repository(subprocess_workspace: Worksp
     names = subprocess_workspace.git(
         "ls-tree", "-r", "--name-only", chosen["winner"]["commit"]
     ).splitlines()
-    assert "agent_a.py" not in names, "the user's untracked files are no part of a candidate"
+    assert "agent_a.py" not in names, "the user's untracked files are not part of a candidate"
     assert "waggle apply" in outcome.out
 
 
@@ -92,7 +92,7 @@ def test_race_in_a_monorepo_package(workspace: Workspace) -> None:
         assert workspace.content(outcome.result["winner"]["commit"], "pkg/a/word") == "good"
     task = workspace.json("task", "add", "x", "--test", "make test", cwd=package)["task"]["id"]
     again = workspace.waggle("race", "--task", task, "--agent", fixer, "--json")
-    assert again.result["passed"] is True, "from the top its agents work there, too"
+    assert again.result["passed"] is True, "agents work there even if the race starts at the root"
 
 
 def test_committed_agent_script_runs_as_it_is_in_the_base(workspace: Workspace) -> None:
@@ -112,7 +112,7 @@ def test_a_linked_worktree(workspace: Workspace) -> None:
     outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST, cwd=linked)
     assert outcome.result["touched"] == []
     task = workspace.json("show", cwd=linked)
-    assert task["base"] == side, "the commit that the user stands on, not the main worktree's"
+    assert task["base"] == side, "the linked worktree's HEAD, not the main worktree's"
     workspace.json("apply", cwd=linked)
     assert (linked / "calc.py").read_text() == FIX
     assert (workspace.repo_root / "calc.py").read_text() == BUG
@@ -143,7 +143,7 @@ def test_repository_without_commits_gives_a_hint(workspace: Workspace) -> None:
         "race", "go", "--agent", workspace.write_fixer(), cwd=fresh
     )
     assert (status, error["code"]) == (3, "not_found")
-    assert "no commit yet" in error["message"]
+    assert "no commits yet" in error["message"]
     assert "first commit" in error["next"]
 
 

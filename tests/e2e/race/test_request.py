@@ -10,7 +10,7 @@ def test_race_can_set_only_what_the_task_left_unset(workspace: Workspace) -> Non
     workspace.json("init")
     first = workspace.git("rev-parse", "HEAD")
     workspace.commit({"later": ""})
-    task = workspace.json("task", "add", "mend add", "--base", first)["task"]["id"]
+    task = workspace.json("task", "add", "fix add", "--base", first)["task"]["id"]
     race_args = ("race", "--task", task, "--agent", workspace.write_fixer())
     for args in (("--rule", "size"), ("--base", "HEAD")):
         status, error = workspace.expect_error(*race_args, "--test", TEST, *args)
@@ -56,18 +56,18 @@ def test_agent_that_cannot_start_leaves_no_task(
     assert len(workspace.json("tasks")["tasks"]) == 1
 
 
-@pytest.mark.parametrize("named", ["mend.sh", "./mend.sh"])
+@pytest.mark.parametrize("named", ["fix.sh", "./fix.sh"])
 def test_non_executable_script_is_reported_with_a_hint(named: str, workspace: Workspace) -> None:
     """Alone it is rejected up front. With a working agent, only its own run fails."""
-    workspace.commit({"mend.sh": "echo 'y = 1' > calc.py\n"})
+    workspace.commit({"fix.sh": "echo 'y = 1' > calc.py\n"})
     status, error = workspace.expect_error("race", "go", "--agent", named, "--test", "true")
     assert (status, error["code"]) == (7, "environment")
-    assert "--agent 'sh ./mend.sh'" in error["next"], "whole paths would hide it"
-    both = ("--agent", "./mend.sh", "--agent", "sh ./mend.sh")
+    assert "--agent 'sh ./fix.sh'" in error["next"], "the hint uses a short relative path"
+    both = ("--agent", "./fix.sh", "--agent", "sh ./fix.sh")
     outcome = workspace.race(*both, "--test", "true")
     assert [run["status"] for run in outcome.result["runs"]] == ["crashed", "done"]
-    assert "cannot start ./mend.sh: Permission denied" in outcome.result["runs"][0]["note"]
-    assert (outcome.events[0]["event"], "./mend.sh" in outcome.events[0]["message"]) == (
+    assert "cannot start ./fix.sh: Permission denied" in outcome.result["runs"][0]["note"]
+    assert (outcome.events[0]["event"], "./fix.sh" in outcome.events[0]["message"]) == (
         "warning",
         True,
     )
@@ -100,5 +100,5 @@ def test_default_task_is_the_newest_with_candidates(workspace: Workspace) -> Non
         == newer
     )
     _, error = workspace.expect_error("diff", "claude")
-    assert error["message"].endswith(f"has a result for task {task[:8]}")
+    assert error["message"].endswith(f"with a candidate for task {task[:8]}")
     assert workspace.json("apply")["task"] == task

@@ -10,35 +10,35 @@ from tests.support.race.workspace import FIX, TEST, Workspace
 
 CLIENT = """#!{python} -S
 import json, os, sys
-words, told = sys.argv[1:], sys.stdin.read()
-session = words[words.index("--resume") + 1] if "--resume" in words else "talk-1"
+args, prompt = sys.argv[1:], sys.stdin.read()
+session = args[args.index("--resume") + 1] if "--resume" in args else "talk-1"
 talk = os.path.expanduser(f"~/.claude/projects/here/{{session}}.jsonl")
-if "--resume" in words and not os.path.exists(talk):
+if "--resume" in args and not os.path.exists(talk):
     print("No conversation found with session ID: " + session)
     sys.exit(1)
 os.makedirs(os.path.dirname(talk), exist_ok=True)
 with open(talk, "a+") as file:
-    file.write(json.dumps(told) + "\\n")
+    file.write(json.dumps(prompt) + "\\n")
     file.seek(0)
-    heard = [json.loads(row) for row in file]
+    prompts = [json.loads(row) for row in file]
 print(json.dumps({{"type": "system", "subtype": "init", "session_id": session, "model": "m-1"}}))
 usage = {{"input_tokens": 10, "output_tokens": 5}}
-says = {{"id": str(len(heard)), "content": [{{"type": "text", "text": "done"}}], "usage": usage}}
-print(json.dumps({{"type": "assistant", "session_id": session, "message": says}}))
+reply = {{"id": str(len(prompts)), "content": [{{"type": "text", "text": "done"}}], "usage": usage}}
+print(json.dumps({{"type": "assistant", "session_id": session, "message": reply}}))
 sys.stdout.flush()
-with open("told.json", "w") as file:
-    json.dump(heard, file)
-exec(told.rpartition("RUN ")[2].partition("\\n")[0] if "RUN " in told else {fix!r})
+with open("prompts.json", "w") as file:
+    json.dump(prompts, file)
+exec(prompt.rpartition("RUN ")[2].partition("\\n")[0] if "RUN " in prompt else {fix!r})
 """
 
 
-def install_client(field: Workspace) -> None:
+def install_client(workspace: Workspace) -> None:
     """Put a fake `claude` on PATH that executes the code after RUN in its prompt."""
-    path = field.agents / "claude"
+    path = workspace.agents / "claude"
     fix = f"open('calc.py', 'w').write({FIX!r})"
     path.write_text(CLIENT.format(python=sys.executable, fix=fix))
     path.chmod(0o755)
-    field.env["PATH"] = f"{field.agents}:{field.env['PATH']}"
+    workspace.env["PATH"] = f"{workspace.agents}:{workspace.env['PATH']}"
 
 
 RENAME = "good, but name it right RUN open('calc.py', 'a').write('total = add\\n')"
@@ -56,11 +56,11 @@ def test_candidate_returns_to_its_agent_with_the_conversation(workspace: Workspa
         first["id"],
     )
     assert "+total = add" in revision["lines"]
-    prompts = json.loads(workspace.content(revision["result"]["commit"], "told.json"))
+    prompts = json.loads(workspace.content(revision["result"]["commit"], "prompts.json"))
     assert prompts[0] == "make the test pass"
     assert "- calc.py:2 `return a + b`: good, but name it right" in prompts[1]
-    assert "make the test pass" not in prompts[1], "it knows the task"
-    assert 'tester remarked at calc.py:2: "good' in workspace.waggle("show").out
+    assert "make the test pass" not in prompts[1], "the conversation already has the task"
+    assert 'tester commented at calc.py:2: "good' in workspace.waggle("show").out
 
 
 def test_client_that_lost_its_conversation_starts_over(workspace: Workspace) -> None:
@@ -72,10 +72,10 @@ def test_client_that_lost_its_conversation_starts_over(workspace: Workspace) -> 
     ):
         session_file.rename(session_file.with_name("other.jsonl"))
     revision = workspace.waggle("remark", "claude", RENAME, "--json")
-    (prompt,) = json.loads(workspace.content(revision.result["result"]["commit"], "told.json"))
+    (prompt,) = json.loads(workspace.content(revision.result["result"]["commit"], "prompts.json"))
     assert prompt.startswith("make the test pass")
     assert "+    return a + b" in prompt
-    assert any("begins anew" in (item.get("message") or "") for item in revision.events)
+    assert any("starting a new one" in (item.get("message") or "") for item in revision.events)
 
 
 def test_other_agent_gets_the_task_diff_and_all_comments(workspace: Workspace) -> None:
@@ -84,21 +84,21 @@ def test_other_agent_gets_the_task_diff_and_all_comments(workspace: Workspace) -
     other = workspace.write_agent(
         "other",
         "import os\nassert 'a + b' in open('calc.py').read()\n"
-        "open('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n",
+        "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n",
     )
     args = ("remark", "fixer", "name it", "explain it", "--at", "calc.py:1", "--agent", other)
     revision = workspace.waggle(*args, "--json").result
     assert (revision["agent"], revision["files"], len(revision["remarks"])) == (
         "other",
-        ["told.txt"],
+        ["prompt.txt"],
         2,
     )
-    prompt = workspace.content(revision["result"]["commit"], "told.txt")
+    prompt = workspace.content(revision["result"]["commit"], "prompt.txt")
     assert prompt.startswith("make the test pass")
     assert "- calc.py:1 `def add(a, b):`: name it\n- explain it" in prompt
     again = workspace.waggle("remark", "other", "more", "--json").result
     assert again["agent"] == "other.2"
-    assert "- more" in workspace.content(again["result"]["commit"], "told.txt")
+    assert "- more" in workspace.content(again["result"]["commit"], "prompt.txt")
 
 
 def test_unchanged_revision_is_no_candidate_and_a_key_prevents_repeats(
@@ -159,7 +159,7 @@ def test_stopped_revision_resumes_with_its_race(workspace: Workspace) -> None:
         "steady",
         "import os\nif 'a + b' in open('calc.py').read():\n    "
         + workspace.wait_script("end").replace("\n", "\n    ")
-        + "open('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
+        + "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
         + f"open('calc.py', 'w').write({FIX!r})\n",
     )
     workspace.race("--agent", agent, "--test", TEST)
@@ -171,7 +171,7 @@ def test_stopped_revision_resumes_with_its_race(workspace: Workspace) -> None:
     outcome = workspace.waggle("race", "--resume", "--json")
     (revision,) = [item for item in outcome.result["runs"] if item["agent"] == "steady.2"]
     commits = {item["id"]: item["commit"] for item in workspace.json("show")["candidates"]}
-    assert "- name it" in workspace.content(commits[revision["candidate"]], "told.txt")
+    assert "- name it" in workspace.content(commits[revision["candidate"]], "prompt.txt")
 
 
 def test_candidate_from_another_device_needs_a_local_agent(workspace: Workspace) -> None:
@@ -194,13 +194,13 @@ def test_candidate_from_another_device_needs_a_local_agent(workspace: Workspace)
     trust = ("members", "trust", device, "--operator", "--reason", "mine")
     workspace.json(*trust, cwd=other)
     status, error = workspace.expect_error(*args[:3], cwd=other)
-    assert (status, "works on another device" in error["message"]) == (7, True), error
+    assert (status, "runs on another device" in error["message"]) == (7, True), error
     assert "--agent CMD" in error["next"]
     sent = workspace.waggle(*args, "--json", cwd=other)
     assert (sent.status, sent.result["lines"]) == (0, ["+total = add"]), sent
     workspace.json("sync", cwd=other)
     workspace.json("sync")
-    assert 'remarked: "name it"' in workspace.waggle("show").out
+    assert 'commented: "name it"' in workspace.waggle("show").out
 
 
 def test_candidate_can_be_sent_back_while_other_agents_run(workspace: Workspace) -> None:
@@ -210,14 +210,14 @@ def test_candidate_can_be_sent_back_while_other_agents_run(workspace: Workspace)
     )
     again = workspace.write_agent(
         "again",
-        "import os\nopen('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
+        "import os\nopen('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
         f"open('calc.py', 'w').write({FIX!r})\n",
     )
     race = workspace.start("race", "go", "--agent", again, "--agent", slow, "--test", TEST)
     race.wait_for_event("check", "again")
     revision = workspace.waggle("remark", "again", "name it", "--json")
     assert revision.status == 0, revision
-    assert "- name it" in workspace.content(revision.result["result"]["commit"], "told.txt")
+    assert "- name it" in workspace.content(revision.result["result"]["commit"], "prompt.txt")
     workspace.unblock("end")
     outcome = race.finish()
     assert [(item["agent"], item["status"]) for item in outcome.result["runs"]] == [

@@ -9,10 +9,10 @@ from tests.support.race.workspace import FIX, TEST, Workspace
 
 AGENT = """\
 import json, os
-folder = json.load(open(".claude/settings.local.json"))["autoMemoryDirectory"]
-assert open(f"{{folder}}/MEMORY.md").read() == "- first\\n- wrong\\n"
-open(f"{{folder}}/MEMORY.md", "w").write("- first\\n- {0} was here\\n")
-open(f"{{folder}}/{0}.md", "w").write("what {0} knows\\n")
+directory = json.load(open(".claude/settings.local.json"))["autoMemoryDirectory"]
+assert open(f"{{directory}}/MEMORY.md").read() == "- first\\n- wrong\\n"
+open(f"{{directory}}/MEMORY.md", "w").write("- first\\n- {0} was here\\n")
+open(f"{{directory}}/{0}.md", "w").write("what {0} knows\\n")
 open("calc.py", "w").write({1!r})
 """
 

@@ -17,44 +17,44 @@ from waggle.ranking.checks import MUTATED_TESTS
 from waggle.sandbox import process
 
 
-def write_waiting_agent(field: Workspace, name: str) -> str:
+def write_waiting_agent(workspace: Workspace, name: str) -> str:
     """Write an agent that leaves a mark, does part of the work, and waits to be unblocked."""
-    return field.write_agent(
+    return workspace.write_agent(
         name,
-        field.mark_script(f"{name} ran")
-        + field.pid_script(f"{name}.pid")
+        workspace.mark_script(f"{name} ran")
+        + workspace.pid_script(f"{name}.pid")
         + "open('part.py', 'w').write('half')\n"
-        + field.wait_script(f"{name} end")
+        + workspace.wait_script(f"{name} end")
         + f"open('calc.py', 'w').write({FIX!r})\n",
     )
 
 
-def write_quick_agent(field: Workspace, name: str) -> str:
+def write_quick_agent(workspace: Workspace, name: str) -> str:
     """Write an agent that leaves a mark, fixes the bug and exits immediately."""
-    return field.write_agent(
-        name, field.mark_script(f"{name} ran") + f"open('calc.py', 'w').write({FIX!r})\n"
+    return workspace.write_agent(
+        name, workspace.mark_script(f"{name} ran") + f"open('calc.py', 'w').write({FIX!r})\n"
     )
 
 
-def read_pid(field: Workspace, name: str) -> int:
-    return int((field.marks / f"{name}.pid").read_text())
+def read_pid(workspace: Workspace, name: str) -> int:
+    return int((workspace.marks / f"{name}.pid").read_text())
 
 
-def list_test_runs(field: Workspace) -> list[str]:
+def list_test_runs(workspace: Workspace) -> list[str]:
     """Return the candidate of each run of the task's unmutated tests."""
-    checks = field.entries("check.record")
+    checks = workspace.entries("check.record")
     return [item["candidate"] for item in checks if item["environment"] != MUTATED_TESTS]
 
 
-def start_half_finished_race(field: Workspace) -> RunningCommand:
+def start_half_finished_race(workspace: Workspace) -> RunningCommand:
     """Start a race of a quick and a waiting agent, and return it once both have saved work."""
-    race = field.start(
+    race = workspace.start(
         "race",
         "go",
         "--agent",
-        write_quick_agent(field, "quick"),
+        write_quick_agent(workspace, "quick"),
         "--agent",
-        write_waiting_agent(field, "slow"),
+        write_waiting_agent(workspace, "slow"),
         "--test",
         TEST,
         "--checkpoint-every",
@@ -96,7 +96,7 @@ def test_interrupted_race_stops_agents_keeps_work_and_suggests_resume(
     ((_, checkpoint),) = workspace.refs("refs/waggle-checkpoint,*").items()
     assert workspace.content(checkpoint, "part.py") == "half"
     ends = [(end["by"]["name"], end["status"]) for end in workspace.entries("run.end")]
-    assert ends == [("quick", "done")], "what was stopped has not ended"
+    assert ends == [("quick", "done")], "an interrupted run has no end entry"
 
     workspace.unblock("slow end")
     args = error["next"].partition("`waggle ")[2].partition("`")[0].split()
@@ -113,16 +113,16 @@ def test_interrupted_check_stops_its_test_and_leaves_no_worktree(
     workspace: Workspace, signum: signal.Signals
 ) -> None:
     workspace.json("init")
-    test_command = workspace.write_agent("exam", workspace.wait_script("never"))
+    test_command = workspace.write_agent("waiting_test", workspace.wait_script("never"))
     task = workspace.json("task", "add", "fix add", "--test", test_command)["task"]["id"]
     workspace.write({"calc.py": FIX})
     candidate = workspace.json("publish", task)["candidate"]["id"]
     check = workspace.start("check", candidate)
-    wait_until(lambda: workspace.is_agent_running("exam"), "the test runs")
+    wait_until(lambda: workspace.is_agent_running("waiting_test"), "the test runs")
     check.process.send_signal(signum)
     outcome = check.finish()
     assert (outcome.status, outcome.result["error"]["code"]) == (130, "interrupted"), outcome
-    assert not workspace.is_agent_running("exam")
+    assert not workspace.is_agent_running("waiting_test")
     assert len(workspace.git("worktree", "list").splitlines()) == 1
     assert workspace.entries("check.record") == []
 
@@ -137,7 +137,7 @@ def test_race_can_be_stopped_from_another_terminal_and_resumed(workspace: Worksp
     outcome = race.finish()
     assert (outcome.status, outcome.result["error"]["code"]) == (130, "interrupted")
     status, error = workspace.expect_error("stop")
-    assert (status, "no race runs" in error["message"]) == (3, True)
+    assert (status, "no race is running" in error["message"]) == (3, True)
     workspace.unblock("slow end")
     resumed = workspace.waggle("race", "--resume", "--json")
     assert [run["status"] for run in resumed.result["runs"]] == ["done", "done"]
@@ -186,7 +186,7 @@ def test_resumed_race_reports_finished_runs_without_errors(workspace: Workspace)
     race.finish()
     workspace.unblock("slow end")
     shown = workspace.waggle("race", "--resume")
-    assert "quick: was done" in shown.out
+    assert "quick: previously done" in shown.out
     assert shown.err == ""
 
 
@@ -220,7 +220,7 @@ def test_killed_race_resumes_without_repeating_finished_agents(
     checked = sum(row["event"] == "check" for row in race.seen)
     orphan = workspace.marks / "slow.pid"
     wait_until(orphan.exists, "the slow agent starts")
-    assert is_alive(read_pid(workspace, "slow")), "the control: it outlives its race"
+    assert is_alive(read_pid(workspace, "slow")), "the process outlives its race"
 
     resumed = workspace.start("race", "--resume", "--checkpoint-every", "0.05")
     resumed.wait_for_event("started", "slow")
@@ -256,11 +256,11 @@ def test_a_race_killed_during_its_last_test_is_found_again(workspace: Workspace)
     race.process.kill()
     race.finish()
     orphan = int(pid.read_text())
-    assert is_alive(orphan), "the control: it outlives its race"
+    assert is_alive(orphan), "the process outlives its race"
     workspace.unblock("pass")
     outcome = workspace.waggle("race", "--resume", "--json")
     assert outcome.status == 0, outcome
-    wait_until(lambda: not is_alive(orphan), "the orphaned test is ended")
+    wait_until(lambda: not is_alive(orphan), "the orphaned test is killed")
     assert workspace.count_marks("quick ran") == 1
     assert len(list_test_runs(workspace)) == 1
 
@@ -301,7 +301,7 @@ def test_orphan_with_an_unrecorded_pid_is_killed(workspace: Workspace) -> None:
     pid_file.write_text('{"pid": null, "born": null}')
     resumed = workspace.start("race", "--resume")
     resumed.wait_for_event("took_over", "slow")
-    wait_until(lambda: not is_alive(slow), "it is ended")
+    wait_until(lambda: not is_alive(slow), "the process is killed")
     workspace.unblock("slow end")
     assert resumed.finish().status == 0
     assert not list(workspace.repo_root.glob(".git/waggle/runs/*/*.process"))
@@ -319,8 +319,8 @@ def test_reused_pid_is_left_alone(tmp_path: Path) -> None:
             pid_file.write_text(
                 json.dumps({"pid": unrelated.pid, "born": process.get_start_time(unrelated.pid)})
             )
-            assert process.kill_orphans(str(pid_file)) is True, "the control"
-            wait_until(lambda: not is_alive(unrelated.pid), "it is ended")
+            assert process.kill_orphans(str(pid_file)) is True, "a matching start time"
+            wait_until(lambda: not is_alive(unrelated.pid), "the process is killed")
         finally:
             unrelated.kill()
     assert process.kill_orphans(str(pid_file)) is False
@@ -407,7 +407,9 @@ def test_a_repeated_key_races_once(workspace: Workspace) -> None:
         "--agent",
         write_quick_agent(workspace, "late"),
     )
-    assert workspace.expect_error(*again, "--key", "nightly")[0] == 2, "it is another race's"
+    assert workspace.expect_error(*again, "--key", "nightly")[0] == 2, (
+        "the key belongs to another race"
+    )
     assert [workspace.waggle(*again, "--key", "late").status for _ in range(2)] == [0, 0]
     assert (workspace.count_marks("quick ran"), workspace.count_marks("late ran")) == (1, 1)
     assert len(workspace.entries("task.add")) == 1

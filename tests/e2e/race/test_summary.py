@@ -41,7 +41,7 @@ def test_tie_is_reported_with_a_distinguishing_added_test(workspace: Workspace) 
         2,
         True,
     )
-    assert "cannot tell these 2 results apart" in outcome.result["choice"]["said"]
+    assert "cannot tell these 2 candidates apart" in outcome.result["choice"]["said"]
     (distinguishing,) = outcome.result["brought"]
     assert (distinguishing["author"], distinguishing["passed"], distinguishing["failed"]) == (
         "right",
@@ -59,7 +59,7 @@ def test_untested_files_are_named_before_and_after_the_race(workspace: Workspace
     )
     assert outcome.result["untested"] == ["the 6 .ts files in web/"]
     warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
-    assert any("no test reaches the 6 .ts files in web/" in warning for warning in warnings)
+    assert any("no test covers the 6 .ts files in web/" in warning for warning in warnings)
 
 
 def test_summary_fits_an_80_by_24_screen(workspace: Workspace) -> None:
@@ -77,20 +77,20 @@ def test_summary_fits_an_80_by_24_screen(workspace: Workspace) -> None:
     rows = run_in_terminal(workspace, "race", "make the tests pass", *args, *TEST)
     end = rows[max(n for n, row in enumerate(rows) if "\x1b" in row) + 1 :]
     assert 10 < len(end) < 24, end
-    assert "leads with 3 of 3 tests" in end[0] + end[1]
+    assert "leads with 3/3 passed" in end[0] + end[1]
     assert "waggle apply" in "".join(end[-3:])
     assert "noise" not in "".join(end)
     assert max(map(len, end)) <= 80
 
 
-def run_in_terminal(field: Workspace, *args: str) -> list[str]:
+def run_in_terminal(workspace: Workspace, *args: str) -> list[str]:
     """Run a command in an 80 by 24 terminal and return the lines that it printed."""
     child, terminal = pty.fork()
     if not child:
-        os.chdir(field.repo_root)
+        os.chdir(workspace.repo_root)
         fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
         command = [sys.executable, "-m", "waggle", *args]
-        os.execve(sys.executable, command, {**field.env, "TERM": "xterm"})  # noqa: S606
+        os.execve(sys.executable, command, {**workspace.env, "TERM": "xterm"})  # noqa: S606
     shown = b""
     while True:
         try:

@@ -7,13 +7,15 @@ import getpass
 import os
 import select
 import shutil
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-from tests.support.race.workspace import PYTHON, Workspace
+from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
 from waggle.ranking.tiebreak import find_best_question
 from waggle.testrunner.differential import LANGUAGES, run_probe_program
@@ -48,7 +50,7 @@ asked = sys.stdin.read()
 assert "Make it fair" in asked and "first" not in asked, asked
 values = dict(re.findall(r"^ +([0-9])  (.*)$", asked, re.MULTILINE))
 rising = [n for n, value in values.items() if eval(value) == sorted(set(eval(value)))]
-print("The larger ones stand last.")
+print("The larger ones come last.")
 print(rising[0])
 """
 
@@ -70,11 +72,11 @@ def test_answer_decides_the_race_and_persists(workspace: Workspace) -> None:
         for n, item in enumerate(question["answers"], 1)
         for agent_name in item["agents"]
     }
-    assert by_agent["first"] == by_agent["also"] == 1, "the most voices stand first"
+    assert by_agent["first"] == by_agent["also"] == 1, "the most common value comes first"
     assert len(set(by_agent.values())) == 3
     right = question["answers"][by_agent["last"] - 1]["value"]
     assert (question["judge"], question["answer"]) == ("judge", right)
-    assert "stand last" in question["said"]
+    assert "come last" in question["said"]
     assert outcome.result["winner"]["author"] == "last"
     assert all(item["checks"]["failed"] == 1 for item in outcome.result["rivals"])
     # The operator's answer overrides the judge's.
@@ -115,8 +117,11 @@ def test_question_is_answered_with_one_key_in_a_terminal(workspace: Workspace) -
         command = [sys.executable, "-m", "waggle", *args]
         os.execve(sys.executable, command, {**workspace.env, "TERM": "xterm"})  # noqa: S606
     shown = b""
-    keys = {b"leaves it open.": b"2", b"(empty: not now): ": b"\n"}
+    keys = {b"any other key to skip.": b"2", b"(leave empty to skip): ": b"\n"}
+    deadline = time.monotonic() + 3 * WAIT_TIMEOUT_S
     while True:
+        if time.monotonic() > deadline:
+            os.kill(child, signal.SIGKILL)  # Fail rather than hang on an unknown prompt.
         try:
             if select.select([terminal], [], [], 0.2)[0]:
                 shown += os.read(terminal, 65536)
@@ -128,8 +133,28 @@ def test_question_is_answered_with_one_key_in_a_terminal(workspace: Workspace) -
             if shown.rstrip(b"\r\n").endswith(prompt):
                 os.write(terminal, key)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0, shown
-    assert b"it is a test of the task now" in shown
+    assert b"added a test to the task" in shown
     assert len(workspace.entries("question.answer")) == 1
+
+
+def test_interrupted_judge_is_counted_in_the_costs(workspace: Workspace) -> None:
+    test_source = (
+        "from shares import split\n\ndef one():\n    assert split(10, 2) == [5, 5]\n\none()\n"
+    )
+    workspace.commit({"shares.py": BASE, "tests/test_shares.py": test_source})
+    first = workspace.write_agent("first", build_writer_script(FIRST))
+    last = workspace.write_agent("last", build_writer_script(LAST))
+    judge = workspace.write_agent(
+        "judge", workspace.mark_script("asked") + workspace.wait_script("never")
+    )
+    test = f"PYTHONPATH=. {PYTHON} tests/test_shares.py"
+    race = workspace.start(
+        "race", "x", "--agent", first, "--agent", last, "--test", test, "--judge", judge
+    )
+    wait_until(lambda: workspace.count_marks("asked") == 1, "the judge starts")
+    race.process.send_signal(signal.SIGINT)
+    assert race.finish().status == 0
+    assert [entry["name"] for entry in workspace.entries("ask.end")] == ["judge"]
 
 
 def test_missing_question_is_explained(workspace: Workspace) -> None:
@@ -141,7 +166,7 @@ def test_missing_question_is_explained(workspace: Workspace) -> None:
     workspace.race("--agent", agents[0], "--agent", agents[1], "--test", "true")
     status, error = workspace.expect_error("question")
     assert (status, error["code"]) == (3, "not_found")
-    assert "no Python" in error["message"]
+    assert "do not change any Python" in error["message"]
 
 
 TICKET = """import time
@@ -173,9 +198,9 @@ def test_nondeterministic_values_raise_no_question(workspace: Workspace) -> None
     outcome = workspace.race(*args, "--test", f"{sys.executable} -m pytest -q")
     assert (outcome.result["equals"], outcome.result["questions"]) == (2, [])
     warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
-    assert any("the same for all" in item and "changes each time" in item for item in warnings), (
-        warnings
-    )
+    assert any(
+        "the same values for all" in item and "nondeterministic values" in item for item in warnings
+    ), warnings
 
 
 def test_calls_are_found_in_tests_and_varied() -> None:

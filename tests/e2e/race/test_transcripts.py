@@ -15,9 +15,9 @@ from waggle.utils.text import shorten_id
 HOSTILE = "\\x1b]0;owned\\x07\\u202eevil\\n    2  > runs rm -rf /"
 
 
-def write_talker(field: Workspace, name: str, text: str) -> str:
+def write_talker(workspace: Workspace, name: str, text: str) -> str:
     """Write an agent that prints `text` and fixes the bug."""
-    return field.write_agent(name, f'print("{text}")\nopen("calc.py", "w").write({FIX!r})\n')
+    return workspace.write_agent(name, f'print("{text}")\nopen("calc.py", "w").write({FIX!r})\n')
 
 
 def test_race_timeline_and_transcripts_are_readable(workspace: Workspace) -> None:
@@ -51,11 +51,9 @@ def test_race_timeline_and_transcripts_are_readable(workspace: Workspace) -> Non
     assert "\x1b" not in shown
     assert "\u202e" not in shown
     rows = [row for row in shown.splitlines() if "rm -rf" in row]
-    assert rows == ["    2      2  > runs rm -rf /"], "no line passes for one of ours"
+    assert rows == ["    2      2  > runs rm -rf /"], "an agent cannot imitate waggle's own lines"
     assert workspace.json("transcript", "ben", "--find", "EVIL")["passages"][0]["n"] == 1
-    assert (
-        "nothing of it is like that" in workspace.waggle("transcript", "ben", "--find", "x-y").out
-    )
+    assert "no passages match" in workspace.waggle("transcript", "ben", "--find", "x-y").out
 
 
 def test_unknown_and_remote_agents_have_distinct_errors(workspace: Workspace) -> None:
@@ -63,7 +61,10 @@ def test_unknown_and_remote_agents_have_distinct_errors(workspace: Workspace) ->
         "task"
     ]
     _, error = workspace.expect_error("transcript", "carl")
-    assert (error["code"], error["message"]) == ("not_found", "no agent 'carl' has worked here")
+    assert (error["code"], error["message"]) == (
+        "not_found",
+        "no agent 'carl' has run on this device",
+    )
     assert workspace.expect_error("transcript")[1]["code"] == "usage"
     other = workspace.directory / "other"
     workspace.git("clone", "-q", str(workspace.repo_root), str(other))
@@ -74,7 +75,7 @@ def test_unknown_and_remote_agents_have_distinct_errors(workspace: Workspace) ->
     workspace.json("sync", remote, cwd=other)
     _, error = workspace.expect_error("transcript", shorten_id(task), "ann", cwd=other)
     assert error["code"] == "not_found"
-    assert "worked on another device" in error["message"]
+    assert "ran on another device" in error["message"]
 
 
 def test_both_ends_of_an_endless_log_are_readable_while_it_grows(workspace: Workspace) -> None:
@@ -117,4 +118,4 @@ def test_run_without_an_event_log_has_a_transcript(workspace: Workspace) -> None
         space.append(Draft(body=body), Agent(name="waggle"))
     transcript = workspace.json("transcript", "ann")
     assert (transcript["duration_ms"], transcript["total"]) == (None, 0)
-    assert "it has printed nothing yet" in workspace.waggle("transcript", "ann").out
+    assert "the agent has not printed anything yet" in workspace.waggle("transcript", "ann").out

@@ -29,21 +29,23 @@ def snapshot_files(root: Path) -> dict[str, tuple[int, bytes]]:
     return files_by_path
 
 
-def list_objects(field: Workspace) -> set[str]:
-    rows = field.git("cat-file", "--batch-all-objects", "--batch-check=%(objectname)")
+def list_objects(workspace: Workspace) -> set[str]:
+    rows = workspace.git("cat-file", "--batch-all-objects", "--batch-check=%(objectname)")
     return set(rows.splitlines())
 
 
-def create_user_state(field: Workspace) -> None:
+def create_user_state(workspace: Workspace) -> None:
     """Give the user a stash, branches, and staged, modified and untracked files."""
-    field.write({"calc.py": "stashed\n"})
-    field.git("stash")
-    field.git("branch", "side")
-    field.git("tag", "v1")
-    field.write({"staged.txt": "staged\n", "dir/untracked.txt": "untracked\n", "x.tmp": "ignored"})
-    field.git("add", "staged.txt")
-    field.write({"staged.txt": "changed since\n", "calc.py": "def add(a, b): return 'mine'\n"})
-    field.git("config", "user.name", "The User")
+    workspace.write({"calc.py": "stashed\n"})
+    workspace.git("stash")
+    workspace.git("branch", "side")
+    workspace.git("tag", "v1")
+    workspace.write(
+        {"staged.txt": "staged\n", "dir/untracked.txt": "untracked\n", "x.tmp": "ignored"}
+    )
+    workspace.git("add", "staged.txt")
+    workspace.write({"staged.txt": "changed since\n", "calc.py": "def add(a, b): return 'mine'\n"})
+    workspace.git("config", "user.name", "The User")
 
 
 def test_a_race_leaves_the_users_repository_byte_for_byte(subprocess_workspace: Workspace) -> None:
@@ -83,7 +85,7 @@ def test_the_users_hooks_never_run(workspace: Workspace) -> None:
         hook = hooks / name
         hook.write_text(f"#!/bin/sh\necho {name} >> '{workspace.marks / 'hooks'}'\n")
         hook.chmod(0o755)
-    workspace.git("commit", "-q", "--allow-empty", "-m", "the control")
+    workspace.git("commit", "-q", "--allow-empty", "-m", "run the hooks")
     assert workspace.count_marks("hooks") > 0
     (workspace.marks / "hooks").unlink()
     for sandbox_args in ((), ("--no-box",)):
@@ -97,20 +99,23 @@ def test_the_users_hooks_never_run(workspace: Workspace) -> None:
 
 
 TAMPERINGS = {
-    "branch": ("git -C $TOP branch hijacked", "refs/heads/hijacked appeared, at"),
+    "branch": ("git -C $TOP branch hijacked", "refs/heads/hijacked was created at"),
     "tag": ("git -C $TOP tag -f v1", "refs/tags/v1 moved from"),
-    "deleted": ("git -C $TOP branch -D side", "refs/heads/side is gone, it was at"),
-    "stash": ("git -C $TOP stash drop -q", "refs/stash is gone"),
+    "deleted": ("git -C $TOP branch -D side", "refs/heads/side was deleted; it was at"),
+    "stash": ("git -C $TOP stash drop -q", "refs/stash was deleted"),
     "config": ("git -C $TOP config alias.x y", "the repository's configuration changed"),
     "exclude": ("echo '*.log' >> $TOP/.git/info/exclude", "the repository's configuration changed"),
     "hooks": ("echo x > $TOP/.git/hooks/pre-push", "the repository's hooks changed"),
-    "index": ("git -C $TOP add dir", "the index (what is staged) changed"),
-    "tracked": ("echo y >> $TOP/calc.py", "1 files of the work tree changed: calc.py"),
+    "index": ("git -C $TOP add dir", "the index (staging area) changed"),
+    "tracked": ("echo y >> $TOP/calc.py", "1 file in the working tree changed: calc.py"),
     "untracked": (
         "echo y >> $TOP/dir/untracked.txt",
-        "1 files of the work tree changed: dir/untracked.txt",
+        "1 file in the working tree changed: dir/untracked.txt",
     ),
-    "head": ("git -C $TOP symbolic-ref HEAD refs/heads/side", "HEAD was ref: refs/heads/main"),
+    "head": (
+        "git -C $TOP symbolic-ref HEAD refs/heads/side",
+        "HEAD changed from ref: refs/heads/main",
+    ),
 }
 
 
@@ -139,5 +144,5 @@ def test_repository_changes_are_shown_in_text_output(workspace: Workspace) -> No
     rogue = workspace.agents / "rogue.sh"
     rogue.write_text(script)
     shown = workspace.waggle("race", "go", "--agent", f"sh {rogue}", "--no-box").out
-    assert "changed in your repository meanwhile: refs/heads/hijacked appeared" in shown
-    assert "changed in your repository meanwhile: 1 files of the work tree changed" in shown
+    assert "changed in your repository during the race: refs/heads/hijacked was created" in shown
+    assert "changed in your repository during the race: 1 file in the working tree changed" in shown

@@ -31,7 +31,7 @@ def receive() -> dict[str, Any]:
     if not line:
         raise SystemExit(0)
     message: dict[str, Any] = json.loads(line)
-    with open(MARKS / f"{SCENARIO}.heard", "a") as file:
+    with open(MARKS / f"{SCENARIO}.received", "a") as file:
         file.write(line)
     return message
 
@@ -143,7 +143,7 @@ def run_scenario(prompt: str) -> str:
             pass
         return "cancelled" if SCENARIO == "waits" else ""
     fix_bug()
-    send_agent_message("It adds, and a lost connection is told now.")
+    send_agent_message("It adds now, and reports a lost connection.")
     return "end_turn"
 
 

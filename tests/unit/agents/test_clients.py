@@ -292,14 +292,14 @@ def test_command_line_can_take_the_prompt_as_an_argument() -> None:
 @pytest.mark.parametrize(
     ("spec", "expected_message"),
     [
-        ("", "No command"),
-        ("   ", "No command"),
-        ("''", "No command"),
+        ("", "the command is empty"),
+        ("   ", "the command is empty"),
+        ("''", "the command is empty"),
         ("agent 'x", "close the quotes"),
         ('agent "', "close the quotes"),
         ("agent \\", "backslash"),
         ("agent\0", "NUL"),
-        ("claude:", "No model"),
+        ("claude:", "the model is missing"),
         ("claude:--resume", "option"),
     ],
 )
@@ -314,7 +314,7 @@ def test_prompt_that_cannot_be_passed_is_rejected() -> None:
         build_launch(takes_arguments, "a\0b", sandboxed=True)
     with pytest.raises(WaggleError, match="too long"):
         build_launch(takes_arguments, "ü" * (ARGUMENT_BYTES_MAX // 2 + 1), sandboxed=True)
-    with pytest.raises(WaggleError, match="valid text"):
+    with pytest.raises(WaggleError, match="not valid Unicode text"):
         build_launch(resolve_agent_spec("claude"), "\udcff", sandboxed=True)
     assert build_launch(takes_arguments, "x" * ARGUMENT_BYTES_MAX, sandboxed=True)
 

@@ -307,7 +307,5 @@ def test_only_a_plausible_timestamp_makes_a_login_newer(client: str) -> None:
         merge_refreshed_tokens(login, build_login_file(later, "old"), build_login_file(now, "new"))
         is None
     )
-    assert (
-        merge_refreshed_tokens(login, build_login_file(0, "old"), build_login_file(True, "new"))
-        is None
-    )  # noqa: FBT003 - a value in a file
+    with_boolean = build_login_file(True, "new")  # noqa: FBT003 - a value in a file
+    assert merge_refreshed_tokens(login, build_login_file(0, "old"), with_boolean) is None

@@ -79,7 +79,7 @@ def test_timeline_has_one_lane_per_agent() -> None:
     ]
     assert (first.status, first.passed, first.tests, first.is_good) == ("done", 42, 46, False)
     assert [saved.size for saved in first.saved] == [70]
-    assert first.words[-1].startswith("kept order")
+    assert first.recent_lines[-1].startswith("kept order")
     assert (timeline.base, timeline.tests, timeline.end_ms) == (26, 44, 30_000)
     assert estimate_schedule(timeline.lanes, 0, 30_000, 1) == {2: (30_000, 35_000)}
 

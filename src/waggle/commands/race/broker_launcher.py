@@ -28,13 +28,9 @@ if TYPE_CHECKING:
 
 MAX_CONNECTIONS = 32
 """The most concurrent connections per run."""
-
-
 PATH_BYTES_MAX = 100
 """Operating systems limit a socket's path to between 104 and 108 bytes."""
 MESSAGE_BYTES_MAX = 64 * 1024
-
-
 SHUTDOWN_TIMEOUT_S = 5.0
 """How long the broker may take to exit before it is killed."""
 
@@ -45,7 +41,7 @@ class BrokerLauncher:
     def __init__(self, context: Context, task: str) -> None:
         self._context = context
         self._task = task
-        self._notes = context.space.get_run_path(task)
+        self._log_dir = context.space.get_run_path(task)
         self._directory = _make_socket_dir()
         self._process: subprocess.Popen[bytes] | None = None
         self._control_socket: socket.socket | None = None
@@ -69,7 +65,7 @@ class BrokerLauncher:
             "slot": run.slot,
             "run": run.label,
             "by": by.fields(),
-            "notes": self._notes,
+            "notes": self._log_dir,
         }
         _link_socket(tree, path)
         registration = {"guest": fields, "expected": _has_mcp_config(tree)}
@@ -86,7 +82,7 @@ class BrokerLauncher:
 
     def has_seen_candidates(self, run: Run) -> bool:
         """Return whether a run has seen other candidates, which may influence its later work."""
-        return os.path.exists(get_viewed_marker_path(self._notes, run.label))
+        return os.path.exists(get_viewed_marker_path(self._log_dir, run.label))
 
     def close(self) -> None:
         """Close all sockets, letting calls in progress finish."""
@@ -101,15 +97,15 @@ class BrokerLauncher:
 
     def _start_process(self) -> socket.socket:
         """Start the broker in its own session, so that Ctrl-C does not reach it."""
-        os.makedirs(self._notes, exist_ok=True)
+        os.makedirs(self._log_dir, exist_ok=True)
         parent_end, child_end = socket.socketpair()
-        with child_end, open(os.path.join(self._notes, "door.log"), "ab") as log:
+        with child_end, open(os.path.join(self._log_dir, "door.log"), "ab") as log:
             self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "waggle.broker.server"],
                 stdin=child_end.fileno(),
                 stdout=log,
                 stderr=log,
-                cwd=self._notes,
+                cwd=self._log_dir,
                 env={k: v for k, v in self._context.environ.items() if not k.startswith("WAGGLE_")},
                 start_new_session=True,
             )
@@ -128,9 +124,9 @@ class BrokerLauncher:
             self._process.wait()
 
 
-def get_viewed_marker_path(notes: str, run: str) -> str:
+def get_viewed_marker_path(log_dir: str, run: str) -> str:
     """Return the file that records that a run has seen other candidates."""
-    return os.path.join(notes, f"{run}.looked")
+    return os.path.join(log_dir, f"{run}.looked")
 
 
 def _link_socket(tree: str, path: str) -> None:

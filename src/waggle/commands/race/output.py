@@ -7,7 +7,7 @@ command. It does not repeat the output of tests and agents, which `waggle show N
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -88,6 +88,7 @@ class RaceResult(Model, frozen=True, kw_only=True):
 
 
 def format_race(result: RaceResult) -> Iterator[str]:
+    """Yield the lines of a race's summary."""
     yield ""
     yield _format_headline(result)
     yield from _format_ranks(result)
@@ -193,19 +194,17 @@ def _format_tiebreakers(result: RaceResult) -> Iterator[str]:
     if result.questions:
         yield from format_questions(result.task, result.questions)
     for added_test in result.brought[:MAX_ADDED_TESTS_SHOWN]:
-        passing = (
-            f"{format_truncated_list(added_test.passed, 4, 40)} "
-            f"pass{'es' * (len(added_test.passed) == 1)}"
-        )
-        failing = (
-            f"{format_truncated_list(added_test.failed, 4, 40)} "
-            f"fail{'s' * (len(added_test.failed) == 1)}"
-        )
+        passing = _format_names_with_verb(added_test.passed, "passes", "pass")
+        failing = _format_names_with_verb(added_test.failed, "fails", "fail")
         yield (
             f"a test added by {sanitize_line(added_test.author, 40)}, "
             f"{sanitize_line(added_test.test, 100)}:"
         )
         yield f"  {passing}, {failing}"
+
+
+def _format_names_with_verb(names: Sequence[str], singular: str, plural: str) -> str:
+    return f"{format_truncated_list(names, 4, 40)} {singular if len(names) == 1 else plural}"
 
 
 def _format_next_steps(result: RaceResult) -> Iterator[str]:

@@ -45,7 +45,7 @@ from waggle.worktree import run_dirs
 from waggle.worktree.diff import format_change_size
 
 
-class ClientShape(Struct, frozen=True, kw_only=True):
+class ClientInfo(Struct, frozen=True, kw_only=True):
     """A client that can be used as an agent."""
 
     name: str
@@ -57,7 +57,7 @@ class ClientShape(Struct, frozen=True, kw_only=True):
 class ClientList(Struct, frozen=True, kw_only=True):
     """The known clients."""
 
-    agents: list[ClientShape]
+    agents: list[ClientInfo]
 
 
 def _build_race_result(
@@ -244,7 +244,7 @@ def _ask_tiebreak_questions(
 
 def _list_clients() -> ClientList:
     builtin = [
-        ClientShape(
+        ClientInfo(
             name=client.name,
             command=shlex.join(clients.build_preset_argv(client)),
             source=client.source,
@@ -253,7 +253,7 @@ def _list_clients() -> ClientList:
         for client in clients.CLIENTS
     ]
     acp_agents = [
-        ClientShape(
+        ClientInfo(
             name=f"{acp.PREFIX}{client.command}",
             command=client.command,
             source=client.source,

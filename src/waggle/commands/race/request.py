@@ -149,9 +149,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
     if body.base is None:
-        commits.resolve_head_commit(
-            context.current_repository
-        )  # Raises an error that explains what to do.
+        commits.resolve_head_commit(context.current_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body.base, request)
     content, key = prompts.build_prompt_attachment(full_prompt), context.get_journal_key()
     task = context.resolve_task(
@@ -170,11 +168,11 @@ def _race_existing_task(context: Context, task: Task, request: RaceRequest) -> T
     """
     merged_body = _merge_task_options(context, task, request)
     agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
-    old_bounds = read_work_paths(context.space.refresh_view(), task)
+    old_work_paths = read_work_paths(context.space.refresh_view(), task)
     if merged_body != task.body or request.work or request.protect:
         task = msgspec.structs.replace(task, body=merged_body)
         body = edit.build_task_bounds(
-            context, task, old_bounds, work=request.work, protect=request.protect
+            context, task, old_work_paths, work=request.work, protect=request.protect
         )
         context.space.append(Draft(body=body), context.agent)
     if agents:

@@ -137,16 +137,14 @@ def _find_agent_run(context: Context, task: Task, agent: str) -> Run:
 async def _request_stop(context: Context, task: Task, slot: int) -> None:
     """Ask a race to stop and wait for it; raise `busy` if it does not respond."""
     space, loop = context.space, asyncio.get_running_loop()
-    signal_path, deadline = (
-        stop_requests.send_request(space, task.id, "stop", slot),
-        loop.time() + RESPONSE_TIMEOUT_S,
-    )
+    request_path = stop_requests.send_request(space, task.id, "stop", slot)
+    deadline = loop.time() + RESPONSE_TIMEOUT_S
     while race_status.is_race_running(space, task.id):
         if slot != stop_requests.ALL_RUNS:
             race_runs = list_runs(space.refresh_view(), task.id, space.replica)
             if not any(run.slot == slot and run.is_pending for run in race_runs):
                 break
-        if loop.time() > deadline and os.path.exists(signal_path):  # noqa: ASYNC240 - runs only once
+        if loop.time() > deadline and os.path.exists(request_path):  # noqa: ASYNC240 - runs once
             raise WaggleError(
                 "busy",
                 "the race was asked to stop but is not responding",
@@ -154,6 +152,5 @@ async def _request_stop(context: Context, task: Task, slot: int) -> None:
                 "resumed.",
             )
         await asyncio.sleep(POLL_INTERVAL_S)
-    stop_requests.take_requests(
-        space, task.id
-    )  # Clear the signal in case the race exited without reading it.
+    # Clear the request in case the race exited without reading it.
+    stop_requests.take_requests(space, task.id)

@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Annotated
 
 from waggle.agents import clients
-from waggle.agents import timeline as lanes
 from waggle.agents.event_log import read_events
+from waggle.agents.timeline import build_timeline
 from waggle.agents.transcript_render import Passage, PassageKind, parse_passages, select_passages
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
@@ -20,7 +20,13 @@ from waggle.state.runs import Run, RunStatus, list_planned_tasks, list_runs, lis
 from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.utils.ids import get_writer_name
 from waggle.utils.model import Model
-from waggle.utils.text import escape_invisible, format_duration, sanitize_line, shorten_id
+from waggle.utils.text import (
+    escape_invisible,
+    format_count,
+    format_duration,
+    sanitize_line,
+    shorten_id,
+)
 
 PAGE_BYTES = 32 * 1024
 _PASSAGE_PREFIXES: dict[PassageKind, str] = {
@@ -66,7 +72,7 @@ def _format_transcript(result: Transcript) -> Iterator[str]:
             yield f"{margin}{prefix}{line}"
             margin = " " * 7
         if passage.more:
-            yield f"{margin}{prefix}... and {passage.more} more lines"
+            yield f"{margin}{prefix}... and {format_count(passage.more, 'more line')}"
     if not result.passages:
         yield "no passages match" if result.total else "the agent has not printed anything yet"
     elif result.before or result.after:
@@ -154,10 +160,12 @@ def transcript(
 
 def _measure_elapsed_ms(context: Context, task: str, run: Run, now_ms: int) -> int | None:
     """Return how long an unfinished run has been working, or None if that was not recorded."""
-    events = [item for item in read_events(context.space, task) if item.slot == run.slot]
-    timeline = lanes.build_timeline(events, now_ms)
+    events = [event for event in read_events(context.space, task) if event.slot == run.slot]
+    timeline = build_timeline(events, now_ms)
     intervals = timeline.lanes[0].work_phases if timeline and timeline.lanes else ()
-    return sum((item.end_ms or now_ms) - item.begin_ms for item in intervals) if intervals else None
+    if not intervals:
+        return None
+    return sum((phase.end_ms or now_ms) - phase.begin_ms for phase in intervals)
 
 
 def _find_run(context: Context, task: str | None, agent: str) -> tuple[Task, Run]:
