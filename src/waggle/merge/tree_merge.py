@@ -140,7 +140,7 @@ class MergeCache:
         return missing
 
     def is_valid_file(self, change: PathChange) -> bool:
-        """Return whether git accepts the name, type and content of the file that `change` writes."""
+        """Return whether git accepts the name, type and content of the file in `change`."""
         path, file = change.path, change.file
         if file is None:
             return True

@@ -135,8 +135,8 @@ def _encode_worker_status(body: Candidate) -> int:
     return 1 if not body.passed else 3 if body.rivals else 2
 
 
-_NOT_SUPERSEDED = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id AND s.task = c.task
-  AND s.author = c.author AND s.raced >= c.raced)"""
+_NOT_SUPERSEDED = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id
+  AND s.task = c.task AND s.author = c.author AND s.raced >= c.raced)"""
 """SQL condition: the author of candidate `c` has not superseded it. Outside a race anyone can
 publish under an agent's name, so such a candidate never supersedes one from the race.
 """
@@ -312,7 +312,7 @@ def list_newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
 
 
 def list_completions(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
-    """Return (id, task) for the candidates that match an id prefix, or the newest if it is empty."""
+    """Return (id, task) for the candidates that match an id prefix; "" means the newest."""
     if not prefix:
         return list_newest(db, limit)
     return db.execute(
@@ -383,7 +383,8 @@ def list_for_task(
         f"""SELECT c.n, c.author, f.text, c.flags, c.id, a.text, c.at, c.commit_id, c.base,
         iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
         c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced, c.ruled
-        FROM candidate c {build_name_join_sql("a", "c.author")} {build_name_join_sql("f", "c.family")}
+        FROM candidate c {build_name_join_sql("a", "c.author")}
+        {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
         (task, encode_json_array(trusted_replicas)),
     )
@@ -429,7 +430,8 @@ def list_landable(
         c.person, c.review, c.repeats, c.message, c.held_for
         FROM candidate c {build_name_join_sql("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
-        AND c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")} ORDER BY c.at, c.id""",
+        AND c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}
+        ORDER BY c.at, c.id""",
         (encode_json_array(trusted_replicas),),
     )
     return [LandableCandidate(*row[:-1], _decode_strings(row[-1])) for row in rows]  # type: ignore[call-arg]

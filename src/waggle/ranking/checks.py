@@ -95,7 +95,7 @@ INSERT INTO checked VALUES(?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)
 ON CONFLICT(candidate, checker, command, environment, exam) DO UPDATE SET
   passed = max(passed, excluded.passed), failed = max(failed, excluded.failed),
   first_pass = min(first_pass, excluded.first_pass), first_at = min(first_at, excluded.first_at),
-  {"".join(f"{one} = iif(excluded.at > at, excluded.{one}, {one}), " for one in _LATEST_RUN_COLUMNS)}
+  {"".join(map("{0} = iif(excluded.at > at, excluded.{0}, {0}), ".format, _LATEST_RUN_COLUMNS))}
   at = max(at, excluded.at)
 """
 
@@ -160,10 +160,11 @@ class CheckResult(Struct, frozen=True, gc=False):
 _CHECKS_BY_OTHERS = (
     "json_each(?) j JOIN checked r ON r.candidate = CAST(j.key AS INTEGER) AND r.checker <> value"
 )
-_SELECT_CHECKS = f"""SELECT r.candidate, k.text, r.exam, r.command, r.environment, r.passed, r.failed,
-  r.first_pass, r.tests, r.fails, r.mends, r.breaks, r.breaks_edited, r.taken_back,
+_SELECT_CHECKS = f"""SELECT r.candidate, k.text, r.exam, r.command, r.environment, r.passed,
+  r.failed, r.first_pass, r.tests, r.fails, r.mends, r.breaks, r.breaks_edited, r.taken_back,
   r.edited_tests, r.failing FROM {_CHECKS_BY_OTHERS} {build_name_join_sql("k", "r.checker")}"""
-_SELECT_TEST_RUNS = f"""SELECT r.candidate, k.text, r.failed > r.passed * r.first_pass, r.breaks, r.first_at
+_SELECT_TEST_RUNS = f"""SELECT r.candidate, k.text, r.failed > r.passed * r.first_pass,
+  r.breaks, r.first_at
   FROM {_CHECKS_BY_OTHERS} {build_name_join_sql("k", "r.checker")} WHERE r.exam"""
 
 
@@ -201,7 +202,7 @@ def list_environments(db: sqlite3.Connection, candidate: str, checker: str) -> l
 
 
 def list_failures(db: sqlite3.Connection, candidate: str) -> list[tuple[str, int, str, str]]:
-    """Return (command, exit status, output digest, tests) for each command whose last run failed."""
+    """Return (command, exit status, output digest, tests) for each command that last failed."""
     rows = db.execute(
         f"""SELECT command, exit, digest, failing, max(at) FROM checked
         WHERE candidate = {build_name_id_sql("?")} GROUP BY command

@@ -22,7 +22,7 @@ LISTED_GROUPS_MAX = 3
 
 
 class Scores(Struct, frozen=True):
-    """A rule's sort key for each candidate id, and a function that describes a candidate's score."""
+    """A rule's sort key for each candidate id, and a function that describes a score."""
 
     keys: Mapping[str, SortKey]
     describe: DescribeScore

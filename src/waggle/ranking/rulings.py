@@ -129,12 +129,6 @@ def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
     ]
 
 
-def filter_approved(db: sqlite3.Connection, candidates: Iterable[str]) -> set[str]:
-    """Return those of `candidates` that an operator's latest ruling on their task selects."""
-    query = "SELECT candidate FROM json_each(?) JOIN ruling ON candidate = value"
-    return {candidate for (candidate,) in db.execute(query, (encode_json_array(candidates),))}
-
-
 def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce]:
     """Return the rejected candidates of a task, each with the decision that rejected it.
 

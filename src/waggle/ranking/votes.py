@@ -151,7 +151,7 @@ def activate_pending_votes(db: sqlite3.Connection, candidate: int, author: int) 
 # Candidates and families are identified by number; see candidates.py.
 
 _TALLY_COLUMNS = ("candidate", "family", "n", "ups", "downs", "pro", "con")
-_SELECT_TALLIES = f"""SELECT {", ".join(f"json_group_array(t.{column})" for column in _TALLY_COLUMNS)}
+_SELECT_TALLIES = f"""SELECT {", ".join(f"json_group_array(t.{name})" for name in _TALLY_COLUMNS)}
   FROM json_each(?) JOIN tally t ON t.candidate = value WHERE t.n > 0"""
 """Returns one row with an array per column: fetching a thousand rows costs more than finding them.
 """
@@ -194,7 +194,8 @@ def count_first_approvals(
     rows = db.execute(
         f"""SELECT v.candidate, count(*) FROM json_each(?) j JOIN vote v ON v.candidate = j.value
         WHERE v.counted AND v.first_score > 50
-        AND v.voter IN {build_name_id_sql("SELECT value FROM json_each(?)")} GROUP BY v.candidate""",
+        AND v.voter IN {build_name_id_sql("SELECT value FROM json_each(?)")}
+        GROUP BY v.candidate""",
         (encode_json_array(candidate_numbers), encode_json_array(electorate)),
     )
     return dict(rows.fetchall())
@@ -234,8 +235,8 @@ def list_opinions(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[
 
 def has_approved(db: sqlite3.Connection, voter: str, candidate: str) -> bool:
     """Return whether a voter's current vote approves a candidate."""
-    query = f"""SELECT 1 FROM vote WHERE candidate = {build_name_id_sql("?")} AND voter = {build_name_id_sql("?")}
-      AND score > 50"""
+    query = f"""SELECT 1 FROM vote WHERE candidate = {build_name_id_sql("?")}
+      AND voter = {build_name_id_sql("?")} AND score > 50"""
     return db.execute(query, (candidate, voter)).fetchone() is not None
 
 

@@ -33,11 +33,11 @@ def resolve_blame(queue_state: QueueState, external_commit: str) -> QueueState:
             for other in rejected
         )
 
-    results = {
+    candidates = {
         candidate: replace(queued, breaks=True) if still_breaks(queued) else queued
         for candidate, queued in queue_state.candidates.items()
     }
-    return replace(queue_state, candidates=results)
+    return replace(queue_state, candidates=candidates)
 
 
 def apply_test_count_guard(

@@ -254,7 +254,7 @@ class Delivery:
         )
 
     def _explain_review(self, gate_result: GateResult, commit: str) -> str:
-        """Return why the candidate needs the operator's approval, or the marker for old versions."""
+        """Return why the candidate needs approval, or the marker for older versions."""
         if gate_result.verdict.awaits_review:
             return gate_result.verdict.reason
         changed = commits.list_file_changes(self.space.repository, self.base, commit)

@@ -13,8 +13,15 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
 from waggle.space import Draft, LocalSpace
-from waggle.state import branch as noted
-from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeCheck, TreeClaim
+from waggle.state.branch import (
+    FAILING_MAX,
+    ResultBreaks,
+    TreeCheck,
+    TreeClaim,
+    TreeTestResult,
+    read_blame,
+    read_trees_under_test,
+)
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.text import format_count, format_truncated_list, shorten_id
@@ -152,9 +159,8 @@ class BranchTester:
             for check in self._read_local_checks(snapshot)
         }
         if isinstance(step, TreeToTest):
-            return (
-                None if trees[step.index] in failed_locally else step
-            )  # tested since the snapshot
+            was_tested_since_snapshot = trees[step.index] in failed_locally
+            return None if was_tested_since_snapshot else step
         for index in (step.index - 1, step.index):
             if index and trees[index] not in failed_locally:
                 return TreeToTest(index)
@@ -162,7 +168,7 @@ class BranchTester:
             return step
         return None  # the local results do not confirm it, so other devices must decide
 
-    def _read_local_checks(self, snapshot: Snapshot) -> list[noted.TreeTestResult]:
+    def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
         since_ms = snapshot.queue.failures_since_ms
         return read_checks(
             self.space.refresh_view(), self.tests.digest, [self.space.replica], since_ms
@@ -170,7 +176,7 @@ class BranchTester:
 
     async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
         tree, last = snapshot.trees[index], len(snapshot.tips) - 1
-        description = f"{last} candidate{'s' * (last != 1)} together"
+        description = f"{format_count(last, 'candidate')} together"
         if index < last:
             description = f"the first {index} of {description}"
         renewing = None
@@ -212,7 +218,7 @@ class BranchTester:
     def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
         """Return whether a candidate in this prefix has been blamed since the snapshot."""
         db = self.space.refresh_view()
-        blamed = noted.read_blame(db, GATE_VERSION, get_trusted_replicas(db, self.space.replica))
+        blamed = read_blame(db, GATE_VERSION, get_trusted_replicas(db, self.space.replica))
         candidates = (
             commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
         )
@@ -224,7 +230,7 @@ class BranchTester:
     def _list_trees_claimed_by_others(self) -> set[str]:
         """Return the trees that other workers are testing."""
         now_ms = self.space.runtime.now_ms()
-        claims = noted.read_trees_under_test(self.space.refresh_view(), self.tests.digest, now_ms)
+        claims = read_trees_under_test(self.space.refresh_view(), self.tests.digest, now_ms)
         return {tree for tree, writer in claims.items() if writer != self._writer}
 
     def _claim_tree(self, tree: str) -> None:
@@ -293,8 +299,8 @@ class BranchTester:
             self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
             return
         self.landed += snapshot.branch.candidates
-        count = len(snapshot.branch.candidates)
-        self._notify("landed", f"{count} candidate{'s' * (count != 1)} on {snapshot.target.name}")
+        candidates = format_count(len(snapshot.branch.candidates), "candidate")
+        self._notify("landed", f"{candidates} on {snapshot.target.name}")
         self._wakeup.set()
 
     def _fail_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:

@@ -13,12 +13,11 @@ from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.space import LocalSpace
 from waggle.state import branch, claims, pauses, runs, task_lists
-from waggle.state import tasks as task_set
 from waggle.state.agent_questions import list_questions
 from waggle.state.branch import TreeTestResult
 from waggle.state.fields import filter_modified_tasks
 from waggle.state.runs import LatestCheckpoint, PlannedRun
-from waggle.state.tasks import Task
+from waggle.state.tasks import Task, read_task_fields
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import blake2b, get_writer_replica
 from waggle.utils.text import format_count
@@ -242,7 +241,7 @@ def _is_done_manually(
     A task that a worker marked stays done only while its candidate is accepted. A candidate that
     was applied from a race is in the user's working tree, and reaches the target from there.
     """
-    state = task_set.read_task_fields(db, task.id)["state"].latest_head
+    state = read_task_fields(db, task.id)["state"].latest_head
     _, candidate_id = msgspec.json.decode(state.value)
     if candidate_id not in queued_candidates:
         return True
@@ -254,14 +253,14 @@ def _is_done_manually(
 
 def _get_last_edit_time(db: sqlite3.Connection, task: Task) -> int:
     """Return when the task's title, prompt or note last changed."""
-    fields = task_set.read_task_fields(db, task.id)
+    fields = read_task_fields(db, task.id)
     edits = (fields[name].latest_head for name in ("title", "prompt", "note"))
     return max((edit.at for edit in edits if edit.id != task.id), default=0)
 
 
 def _has_trusted_prompt(db: sqlite3.Connection, task: Task, trusted: Collection[str]) -> bool:
     """Return whether the task's current title and prompt come from trusted devices."""
-    fields = task_set.read_task_fields(db, task.id)
+    fields = read_task_fields(db, task.id)
     edits = (fields["title"].latest_head, fields["prompt"].latest_head)
     return all(get_writer_replica(edit.by) in trusted for edit in edits)
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import format_count
 from waggle.workqueue.branch import Branch
 from waggle.workqueue.merge_order import list_prerequisites
 from waggle.workqueue.model import Attempt, QueuedCandidate, QueuedTask, QueueState
@@ -151,7 +152,7 @@ def find_active_rebases(queue_state: QueueState, branch: Branch) -> dict[str, st
     return {reason: task for _, task, reason in sorted(claimed, reverse=True)}
 
 
-def _compute_task_state(  # noqa: PLR0911 - one return per state
+def _compute_task_state(
     queue_state: QueueState,
     branch: Branch,
     task: QueuedTask,
@@ -178,6 +179,18 @@ def _compute_task_state(  # noqa: PLR0911 - one return per state
             other for other in held_candidate.held_for if other not in branch.candidate_by_task
         )
         return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
+    return _compute_unblocked_task_state(queue_state, branch, task, attempts, candidate_ids, now_ms)
+
+
+def _compute_unblocked_task_state(
+    queue_state: QueueState,
+    branch: Branch,
+    task: QueuedTask,
+    attempts: Sequence[Attempt],
+    candidate_ids: Sequence[str],
+    now_ms: int,
+) -> ScheduledTask:
+    """Return the state of an unfinished task that waits for no other, judged by its attempts."""
     dependency_candidates = get_dependency_candidates(branch, task)
     relevant = [
         item
@@ -223,27 +236,30 @@ def _compute_task_state(  # noqa: PLR0911 - one return per state
         else ""
     )
     if failures >= ATTEMPTS_MAX and to_rebase is None:
-        summary = f"{len(failed) + conflicts} attempts" + (f", last: {reason}" if reason else "")
+        summary = format_count(len(failed) + conflicts, "attempt")
+        summary += f", last: {reason}" if reason else ""
         return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
-    ready_ms = 0
-    # A delay lets transient errors pass, but it does not help after a rejection.
-    failure_times = [
-        item.ended_ms
-        for item in failed
-        if not item.is_rejected and not _ended_during_other_attempt(item, attempts)
-    ]
-    if failure_times and to_rebase is None:
-        ready_ms = (
-            max(failure_times) + RETRY_DELAYS_MS[min(len(failure_times), len(RETRY_DELAYS_MS)) - 1]
-        )
     return ScheduledTask(
         task=task.id,
         state="ready",
         reason=reason,
-        ready_ms=ready_ms,
+        ready_ms=_compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
         failures=failures,
         candidate_to_rebase=to_rebase,
     )
+
+
+def _compute_retry_time_ms(failed: Sequence[Attempt], attempts: Sequence[Attempt]) -> int:
+    """Return when a task may be retried after its `failed` attempts; 0 means immediately."""
+    # A delay lets transient errors pass, but it does not help after a rejection.
+    failure_times = [
+        attempt.ended_ms
+        for attempt in failed
+        if not attempt.is_rejected and not _ended_during_other_attempt(attempt, attempts)
+    ]
+    if not failure_times:
+        return 0
+    return max(failure_times) + RETRY_DELAYS_MS[min(len(failure_times), len(RETRY_DELAYS_MS)) - 1]
 
 
 def _get_publish_time(queued: QueuedCandidate) -> int:

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, write_commits
 from waggle.space import Draft, LocalSpace
-from waggle.state import branch as noted
-from waggle.state.branch import LANDED_MAX, ResultLanded
+from waggle.state.branch import LANDED_MAX, ResultLanded, list_landed_candidates
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue import refs, status_cache, target
 from waggle.workqueue.blame import apply_test_count_guard, resolve_blame
@@ -77,14 +76,12 @@ def take_snapshot(
     recorded = target.filter_still_landed(
         repository,
         target_branch.commit,
-        noted.list_landed_candidates(
-            space.view.db, get_trusted_replicas(space.view.db, space.replica)
-        ),
+        list_landed_candidates(space.view.db, get_trusted_replicas(space.view.db, space.replica)),
     )
     on_target = target.list_landed_candidates(
         repository, target_branch.commit, queue_state, recorded
     )
-    if any(result.blame for result in queue_state.candidates.values()):
+    if any(candidate.blame for candidate in queue_state.candidates.values()):
         queue_state = resolve_blame(
             queue_state, refs.find_external_commit(repository, target_branch.commit)
         )

@@ -93,8 +93,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
 
 def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     """Describe the branches and tasks of `snapshot` for text and JSON output."""
-    work, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
-    placed = [work.candidates[candidate].task for candidate in branch.candidates]
+    queue, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
+    placed = [queue.candidates[candidate].task for candidate in branch.candidates]
     results = [_describe_task(space, snapshot, task, placed) for task in placed]
     counts = Counter[str](task.state for task in scheduled.values())
     unfinished = [
@@ -102,7 +102,7 @@ def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         for task in scheduled.values()
         if task.state not in {"done", "dropped"}
     ]
-    unfinished.sort(key=lambda task: (STATES.index(task.state), work.tasks[task.task].at))
+    unfinished.sort(key=lambda task: (STATES.index(task.state), queue.tasks[task.task].at))
     order = {candidate: n for n, candidate in enumerate(snapshot.review_branch.candidates)}
     finished = [task for task in unfinished if task.result]
     finished.sort(key=lambda task: order.get(task.result or "", len(order)))
@@ -117,7 +117,7 @@ def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         stuck=branch.blocked_reason,
         tasks=unfinished,
         counts={state: counts[state] for state in STATES if counts[state]},
-        tests_fail=snapshot.trees[-1] in work.failing,
+        tests_fail=snapshot.trees[-1] in queue.failing,
         already_failing=snapshot.already_failing,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         in_review=[task for task in finished if task.state == "review"],
@@ -129,26 +129,26 @@ def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
 def _describe_task(
     space: LocalSpace, snapshot: Snapshot, task: str, placed: Sequence[str]
 ) -> TaskStanding:
-    work, scheduled = snapshot.queue, snapshot.tasks[task]
-    candidate = work.candidates.get(scheduled.candidate or "")
+    queue, scheduled = snapshot.queue, snapshot.tasks[task]
+    candidate = queue.candidates.get(scheduled.candidate or "")
     reason = scheduled.reason
     if scheduled.state == "running":
         reason = format_writer(reason, space.replica)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = f"retrying at {format_local_time(scheduled.ready_ms)}: {reason}"
     elif scheduled.state == "waiting" and not reason:
-        titles = [work.tasks[other].title for other in scheduled.waits_for if other in work.tasks]
+        titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]
         reason = f"for {format_truncated_list(titles, 3)}"
     return TaskStanding(
         task=task,
-        title=work.tasks[task].title,
+        title=queue.tasks[task].title,
         state=scheduled.state,
         why=reason,
         result=scheduled.candidate,
         agent=format_writer(candidate.author, space.replica) if candidate else None,
         base=candidate.base if candidate else None,
         commit=candidate.commit if candidate else None,
-        stands_on=tuple(other for other in work.tasks[task].depends if other in placed),
+        stands_on=tuple(other for other in queue.tasks[task].depends if other in placed),
         verdict=candidate.verdict if candidate else None,
         waits_for=scheduled.waits_for,
     )
@@ -156,15 +156,15 @@ def _describe_task(
 
 def _list_conflicting_candidates(snapshot: Snapshot) -> list[NotFitting]:
     """Return the candidates of unfinished tasks that merge into neither branch, oldest first."""
-    work, reasons = snapshot.queue, snapshot.review_branch.excluded
+    queue, reasons = snapshot.queue, snapshot.review_branch.excluded
     conflicting = sorted(
-        (work.candidates[candidate] for candidate in reasons), key=lambda candidate: candidate.at
+        (queue.candidates[candidate] for candidate in reasons), key=lambda candidate: candidate.at
     )
     return [
         NotFitting(
             result=candidate.id,
             task=candidate.task,
-            title=work.tasks[candidate.task].title,
+            title=queue.tasks[candidate.task].title,
             why=reasons[candidate.id],
             verdict=candidate.verdict,
         )
@@ -212,10 +212,7 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if len(shown) < len(branch.results):
         yield f"  and {len(branch.results) - len(shown)} more: see `waggle next --json`"
     if branch.taken_back:
-        yield (
-            "reverted: "
-            f"{format_truncated_list([shorten_id(candidate) for candidate in branch.taken_back], 5)}"
-        )
+        yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
     if branch.stuck:
         yield f"nothing can land: {branch.stuck}"
 

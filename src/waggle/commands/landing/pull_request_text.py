@@ -22,7 +22,7 @@ _MARKDOWN_SYNTAX = re.compile(r"[\\`*\[\]~|$]|(?<![^\W_])_|_(?![^\W_])|#(?!\d)")
 
 def build_pull_request_text(
     context: Context,
-    work: QueueState,
+    queue: QueueState,
     candidates: Sequence[str],
     reverted: Sequence[str],
     test_summary: str,
@@ -30,11 +30,11 @@ def build_pull_request_text(
     """Return the text for a branch that adds `candidates` and reverts the ones in `reverted`."""
     paragraphs = [escape_markdown(test_summary)]
     for candidate in reverted:
-        task = work.tasks.get(work.candidates[candidate].task)
+        task = queue.tasks.get(queue.candidates[candidate].task)
         title = escape_markdown(task.title if task else "")
         paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
     for candidate in candidates:
-        paragraphs += _describe_candidate(context, work.candidates[candidate])
+        paragraphs += _describe_candidate(context, queue.candidates[candidate])
     return "\n\n".join(paragraphs) + "\n"
 
 

@@ -33,7 +33,7 @@ from waggle.utils.text import (
 )
 from waggle.workqueue import leaderboard, status_cache
 from waggle.worktree import undo_log
-from waggle.worktree.apply import apply_change as put
+from waggle.worktree.apply import apply_change
 from waggle.worktree.diff import Obeyed, build_diffstat, build_patch, find_sensitive_files_in_commit
 from waggle.worktree.undo_log import AppliedRecord
 
@@ -304,7 +304,7 @@ def apply(
             _confirm_sensitive_files(context, to_confirm, selected)
 
     record = AppliedRecord(task=task, candidate=selected.id, author=selected.name)
-    outcome = put(
+    outcome = apply_change(
         context.repository, base, selected.commit, record, confirm_paths, mark_conflicts=merge
     )
     closing_entry = None if outcome.record is None else _close_race_task(context, task, selected.id)

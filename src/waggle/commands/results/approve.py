@@ -206,18 +206,18 @@ def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> s
     """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
     ballot = leaderboard.load_ballot(context.space, task)
     if snapshot is not None and task in snapshot.tasks:
-        results = snapshot.queue.candidates
-        current = results.get(snapshot.tasks[task].candidate or "")
+        queued = snapshot.queue.candidates
+        current = queued.get(snapshot.tasks[task].candidate or "")
         if current is not None and current.awaits_review:
             return current.id
         if current is None:  # It may conflict, which `_refuse_outdated` explains.
             waiting = [
-                result
-                for result in results.values()
-                if result.task == task and result.awaits_review
+                candidate
+                for candidate in queued.values()
+                if candidate.task == task and candidate.awaits_review
             ]
             if waiting:
-                return max(waiting, key=lambda result: result.at).id
+                return max(waiting, key=lambda candidate: candidate.at).id
     in_review = [
         candidate.id
         for candidate in ballot.current
@@ -241,17 +241,17 @@ def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> s
 
 def _refuse_outdated(snapshot: Snapshot, candidate: str) -> None:
     """Raise `invalid` if `candidate` conflicts with accepted work or has been rebased."""
-    work = snapshot.queue
-    result = work.candidates.get(candidate)
-    if result is None or result.breaks or result.task not in snapshot.tasks:
+    queue = snapshot.queue
+    queued = queue.candidates.get(candidate)
+    if queued is None or queued.breaks or queued.task not in snapshot.tasks:
         return  # Approval is how the operator clears the blame for failing branch tests.
-    scheduled = snapshot.tasks[result.task]
+    scheduled = snapshot.tasks[queued.task]
     conflict = snapshot.review_branch.excluded.get(candidate)
-    was_rebased = any(attempt.rebases == candidate for attempt in work.attempts)
+    was_rebased = any(attempt.rebases == candidate for attempt in queue.attempts)
     if conflict is None and (not was_rebased or scheduled.candidate == candidate):
         return
-    name, task = shorten_id(candidate), shorten_id(result.task)
-    replacement = work.candidates.get(scheduled.candidate or "")
+    name, task = shorten_id(candidate), shorten_id(queued.task)
+    replacement = queue.candidates.get(scheduled.candidate or "")
     if replacement is not None and replacement.id != candidate:
         new = shorten_id(replacement.id)
         hint = (

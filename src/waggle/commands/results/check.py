@@ -190,22 +190,32 @@ def check(
         checks_answers=context.owns_task(task) and not test,
         decides=decides,
     )
+    # Any test can be made to fail with a custom timeout, so such a run is only advisory.
+    return _run_and_record(context, request, task.body.tests if timeout is None else ())
+
+
+def _run_and_record(context: Context, request: _CheckRequest, task_tests: Sequence[str]) -> Checked:
+    """Run the tests and record them. Only the commands in `task_tests` affect the ranking."""
+    candidate = request.candidate
     directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
     try:
         test_runs, verdict = context.run_async(_run_tests(context, request, directory))
     finally:
         run_dirs.remove_run_dir(directory)
     if verdict is not None:
-        record_verdict(space, candidate, verdict)
-    # Any test can be made to fail with a custom timeout, so such a run is only advisory.
-    task_tests = task.body.tests if timeout is None else ()
+        record_verdict(context.space, candidate.id, verdict)
     checks = [
-        _record_check(context, task.id, candidate, test_run, index, task_tests)
+        _record_check(context, request.task.id, candidate.id, test_run, index, task_tests)
         for index, test_run in enumerate(test_runs)
     ]
-    counts = not is_own and any(recorded.command in task_tests for recorded in checks)
-    verdict = verdict or selected.verdict
-    return Checked(candidate=candidate, own=is_own, checks=checks, counts=counts, verdict=verdict)
+    is_own = candidate.author == context.writer
+    return Checked(
+        candidate=candidate.id,
+        own=is_own,
+        checks=checks,
+        counts=not is_own and any(recorded.command in task_tests for recorded in checks),
+        verdict=verdict or candidate.verdict,
+    )
 
 
 def _select_commands(

@@ -8,8 +8,13 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.agents import publish as publishing
-from waggle.agents.publish import Claims
+from waggle.agents.publish import (
+    CandidateOrigin,
+    Claims,
+    hash_content,
+    publish_commit,
+    publish_content,
+)
 from waggle.agents.task_changes import isolate_task_changes
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
@@ -121,7 +126,7 @@ def publish(
     omitted: list[str] = []
     if text is not None or file:
         files = {os.path.basename(path): context.read_file(path) for path in file}
-        written = publishing.publish_content(
+        written = publish_content(
             space,
             resolved_task,
             context.agent,
@@ -131,12 +136,12 @@ def publish(
             key=context.get_journal_key(),
             raced=context.is_authenticated,
         )
-        entry, result = written.id, publishing.hash_content(text, files)
+        entry, digest = written.id, hash_content(text, files)
     else:
         leaderboard.require_base_commit(space, resolved_task)
         commit, omitted = _prepare_commit(context, resolved_task, commit, path)
-        origin: publishing.CandidateOrigin = "race" if context.is_authenticated else "freely"
-        published = publishing.publish_commit(
+        origin: CandidateOrigin = "race" if context.is_authenticated else "freely"
+        published = publish_commit(
             space,
             resolved_task,
             commit,
@@ -146,12 +151,9 @@ def publish(
             origin=origin,
         )
         entry = published.id if published else _find_latest_own_candidate(context, resolved_task.id)
-        written, result = published, commits.get_tree_id(space.repository, commit)
+        written, digest = published, commits.get_tree_id(space.repository, commit)
     if written is not None and not written.fresh:
-        recorded = context.read_recorded_body(written, Candidate)
-        if recorded.result != result:  # same arguments, different content
-            raise make_key_reused_error(context.key or "", written.id)
-        resolved_task = context.resolve_task(recorded.task)
+        resolved_task = _find_task_of_first_write(context, written, digest)
     return Published(
         candidate=build_candidate_model(lookup.load_candidate(context, entry)),
         task=resolved_task.id,
@@ -159,6 +161,14 @@ def publish(
         durable=Durable(frame=True),
         next=_suggest_next_step(context, resolved_task.id),
     )
+
+
+def _find_task_of_first_write(context: Context, written: Written, digest: str) -> Task:
+    """Return the task that a repeated idempotency key published to; raise `invalid` on a change."""
+    recorded = context.read_recorded_body(written, Candidate)
+    if recorded.result != digest:  # same arguments, different content
+        raise make_key_reused_error(context.key or "", written.id)
+    return context.resolve_task(recorded.task)
 
 
 def _suggest_next_step(context: Context, task: str) -> str:

@@ -11,8 +11,8 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.agents import judge as judging
 from waggle.agents import prompts, run_planning
+from waggle.agents.judge import ask_judge
 from waggle.agents.task_verdicts import ENVIRONMENTS_DIR
 from waggle.commands import sandbox_options
 from waggle.commands.context import Context
@@ -235,7 +235,7 @@ def _ask_judge(
     )
     spec = run_planning.anchor_command_paths(judge, context.repository, base, context.cwd)
     verdict = asyncio.run(
-        judging.ask_judge(
+        ask_judge(
             test_env,
             base,
             spec,
@@ -338,11 +338,8 @@ def _build_question_model(
 def _format_question(asked: QuestionShape) -> Iterator[str]:
     yield f"What should {sanitize_line(asked.call)} return?"
     for number, side in enumerate(asked.answers, 1):
-        verb = "says" if len(side.agents) == 1 else "say"
-        yield (
-            f"  {number}  {sanitize_line(side.value)}   {verb} "
-            f"{sanitize_line(', '.join(side.agents), 80)}"
-        )
+        agents = sanitize_line(", ".join(side.agents), 80)
+        yield f"  {number}  {sanitize_line(side.value)}   from {agents}"
 
 
 def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str]:

@@ -67,7 +67,7 @@ def vote(
     up: Annotated[bool | None, opt("vote for the candidate (a score of 100)")] = None,
     down: Annotated[bool | None, opt("vote against the candidate (a score of 0)")] = None,
     score: Annotated[int | None, opt("a score from 0 to 100", "N", minimum=0, maximum=100)] = None,
-    reason: Annotated[str | None, opt("why", "TEXT")] = None,
+    reason: Annotated[str | None, opt("the reason for your vote", "TEXT")] = None,
     blind: Annotated[
         bool, opt("declare that you have not seen the author, model or other votes")
     ] = False,

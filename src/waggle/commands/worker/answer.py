@@ -11,8 +11,8 @@ from waggle.agents import clients, race_status, resume, run_planning
 from waggle.agents.attempt import build_agent_identity
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
-from waggle.commands.race import request as entering
 from waggle.commands.race.launch import run_race_slots
+from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
@@ -213,7 +213,7 @@ def _record_answers(
         run_planning.require_raceable_task(context.space, task, allow_trusted=True)
         (asker,) = _list_runs(context, task, [question.slot])
         spec = clients.expand_home(asker.command)
-        entering.require_runnable_agent(context, [spec], task.body.base or "")
+        require_runnable_agent(context, [spec], task.body.base or "")
         plan = run_planning.plan_next_run(context.space, task.id, spec, list(plans.values()))
         plans[question.id] = replace(plan, base=asker.base)
     first, *others = (

@@ -16,7 +16,7 @@ from waggle.state.runs import Usage, list_run_usage
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
-from waggle.utils.text import sanitize_line, shorten_id
+from waggle.utils.text import format_count, sanitize_line, shorten_id
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
 _UNITS = {"m": "minutes", "h": "hours", "d": "days"}
@@ -48,7 +48,7 @@ def _format_costs(result: Costs) -> Iterator[str]:
         yield "no agent has run yet"
         return
     for heading, rows in (
-        ("tasks", result.tasks), ("agents", result.agents), ("nights", result.nights)
+        ("tasks", result.tasks), ("agents", result.agents), ("days (noon to noon)", result.nights)
     ):  # fmt: skip
         if rows:
             yield heading
@@ -65,7 +65,7 @@ def _format_cost_row(cost: Cost) -> str:
     price = "unknown" if cost.cost_microusd is None else f"${cost.cost_microusd / 1_000_000:,.2f}"
     more = "+" if cost.unpriced and cost.cost_microusd is not None else " "
     tokens = "" if cost.tokens is None else f"{cost.tokens:,} tokens"
-    answers = f", {cost.answers} answer{'s' * (cost.answers != 1)}" if cost.answers else ""
+    answers = f", {format_count(cost.answers, 'answer')}" if cost.answers else ""
     return (
         f"{price:>9}{more} {tokens:>20}  {cost.accepted:>3} of {cost.runs} runs accepted{answers}"
     )
@@ -90,19 +90,19 @@ def cost(
     db = context.space.refresh_view()
     begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())
     task_id = None if task is None else context.resolve_task(task).id
-    all_bills = [
+    usages = [
         *list_run_usage(db, begin_ms, task_id),
         *query_costs.list_query_usage(db, begin_ms, task_id),
     ]
-    all_bills.sort(key=lambda item: item.at)
-    accepted = costs.find_accepted_candidates(db, all_bills)
+    usages.sort(key=lambda item: item.at)
+    accepted = costs.find_accepted_candidates(db, usages)
     titles = {
-        item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in all_bills})
+        item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
     }
 
     def group_by(key: Callable[[Usage], str]) -> list[CostOf]:
         groups: dict[str, list[Usage]] = {}
-        for item in all_bills:
+        for item in usages:
             groups.setdefault(key(item), []).append(item)
         return [
             CostOf(name=name, title=titles.get(name, ""), cost=costs.sum_costs(group, accepted))
@@ -110,7 +110,7 @@ def cost(
         ]
 
     return Costs(
-        total=costs.sum_costs(all_bills, accepted),
+        total=costs.sum_costs(usages, accepted),
         tasks=_sort_by_cost([item for item in group_by(lambda item: item.task) if item.name])[
             : limit or None
         ],
@@ -123,9 +123,9 @@ def _sort_by_cost(rows: Sequence[CostOf]) -> list[CostOf]:
     return sorted(rows, key=lambda row: (-(row.cost.cost_microusd or 0), -(row.cost.tokens or 0)))
 
 
-def _get_billing_day(bill: Usage) -> str:
+def _get_billing_day(usage: Usage) -> str:
     """Return the local date of the noon-to-noon day in which a run ended."""
-    ended = datetime.fromtimestamp(timestamp_to_millis(bill.at) / 1000, UTC).astimezone()
+    ended = datetime.fromtimestamp(timestamp_to_millis(usage.at) / 1000, UTC).astimezone()
     return (ended - timedelta(hours=12)).date().isoformat()
 
 

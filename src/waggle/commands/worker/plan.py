@@ -231,7 +231,7 @@ def _request_proposal(context: Context, goal: str, agent: str, path: str) -> Pro
         )
         raise WaggleError(
             "failed",
-            f"{proposal.agent} {problem}: {answer.summary.last_message or 'it said nothing'}",
+            f"{proposal.agent} {problem}: {answer.summary.last_message or 'no output'}",
             f"Nothing was added. The full output is in {path}.log.",
         )
     return proposal

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from waggle.agents import clients, feedback, race_status, run_planning, stop_requests
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
-from waggle.commands.race import request as entering
 from waggle.commands.race.launch import run_race_slots
+from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
@@ -192,7 +192,7 @@ def _resolve_revising_agent(
                 "the task, the change and your comments.",
             )
         spec = clients.expand_home(run.command)
-    entering.require_runnable_agent(context, [spec], base)
+    require_runnable_agent(context, [spec], base)
     return spec
 
 

@@ -104,7 +104,7 @@ def build_queue_summary(context: Context) -> Morning | None:
     counts: dict[str, int] = {}
     for item in cached.tasks.values():
         counts[item.state] = counts.get(item.state, 0) + 1
-    bills = [
+    usages = [
         *runs.list_run_usage(db, now_ms - DAY_MS),
         *query_costs.list_query_usage(db, now_ms - DAY_MS),
     ]
@@ -127,7 +127,7 @@ def build_queue_summary(context: Context) -> Morning | None:
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
         resting=_list_paused_agents(context, db, now_ms),
-        cost_microusd=sum_costs(bills, ()).cost_microusd,
+        cost_microusd=sum_costs(usages, ()).cost_microusd,
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
@@ -226,7 +226,7 @@ def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
         yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
     elif reviews:
         candidates = [task.result or "" for task in reviews]
-        releases = f", which releases {held} held" if held else ""
+        releases = f", which releases {format_count(held, 'held task')}" if held else ""
         command = verdict_text.format_approve_command(candidates)
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 
