@@ -16,8 +16,7 @@ def take_snapshot(context: Context) -> Snapshot:
     """Rebuild the branches on the most recently used target, without running agents or tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.merge.tree_merge import MergeCache
-    from waggle.workqueue import policy, target
-    from waggle.workqueue.snapshot import take_snapshot
+    from waggle.workqueue import policy, snapshot, target
 
     repository = context.repository
     settings = target.load_settings(repository.store_dir) or target.WorkSettings()
@@ -31,7 +30,9 @@ def take_snapshot(context: Context) -> Snapshot:
     tests = settings.tests
     if not {*required} <= {*tests}:
         tests = tuple(dict.fromkeys([*required, *tests]))
-    return take_snapshot(context.space, MergeCache(repository), onto.name, tests, context.environ)
+    return snapshot.take_snapshot(
+        context.space, MergeCache(repository), onto.name, tests, context.environ
+    )
 
 
 def refresh_snapshot(context: Context) -> Snapshot | None:

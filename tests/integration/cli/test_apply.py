@@ -67,7 +67,7 @@ def test_diff_escapes_invisible_characters(workspace: Workspace, text: str, expe
     publish_change(workspace, "ann", make_file_writer(new_dot_py=text))
     printed = workspace.waggle("diff").out
     assert expected in printed.split("\n")
-    assert "spelled out" in printed
+    assert "shown as escapes" in printed
     assert printed.replace("\n", "").isprintable()
     assert f"+{text}" in workspace.json("diff", "ann")["diff"], "a pipe receives the exact bytes"
 
@@ -89,7 +89,7 @@ def test_gitattributes_cannot_hide_text_from_diff(workspace: Workspace) -> None:
     publish_change(workspace, "ann", hidden)
     output = workspace.waggle("diff", "ann").out
     assert "+    return a + b" in output
-    assert "! .gitattributes: git obeys it" in output
+    assert "! .gitattributes: configures git" in output
     workspace.json("apply")
     assert "+    return a + b" in workspace.waggle("diff", "ann").out, (
         "the same holds if the file exists"

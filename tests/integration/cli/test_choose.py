@@ -94,7 +94,7 @@ def test_rule_option_is_hypothetical_and_writes_nothing(workspace: Workspace) ->
     assert (chosen["winner"]["id"], chosen["what_if"]) == (short, False)
     other = workspace.json("choose", "--rule", "earliest")
     assert (other["winner"]["author"], other["what_if"]) == ("long", True)
-    assert "(what if)" in workspace.waggle("choose", "--rule", "earliest").out
+    assert "(preview)" in workspace.waggle("choose", "--rule", "earliest").out
     assert workspace.json("choose")["winner"]["id"] == short
     assert len(workspace.json("log")["entries"]) == count
 

@@ -73,13 +73,13 @@ def test_text_errors_go_to_stderr_and_json_errors_to_stdout(
         ("take 3fa2", "`waggle task take`"),
         ("add x", "`waggle task add` or `waggle fact add`"),
         ("vtoe 3fa2 --up", "`waggle vote`"),
-        ("fact set a b c", "After `waggle fact` comes one of: add, get,"),
-        ("facts", "After `waggle fact` comes one of: add, get,"),
-        ("vote 3fa2 up", "As in `waggle vote "),
+        ("fact set a b c", "`waggle fact` takes one of these subcommands: add, get,"),
+        ("facts", "`waggle fact` takes one of these subcommands: add, get,"),
+        ("vote 3fa2 up", "Example: `waggle vote "),
         ("publish --bogus", "`waggle publish --help`"),
         ("sing", "See `waggle --help`."),
         ("--as ann prime", "Options must come after the command."),
-        ("race go --agnt true", "Perhaps `--agent` is meant. As in `waggle race "),
+        ("race go --agnt true", "Did you mean `--agent`? Example: `waggle race "),
     ],
 )
 def test_usage_errors_suggest_the_intended_command(

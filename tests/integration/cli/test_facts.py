@@ -80,7 +80,7 @@ def test_conflict_is_reported_with_a_command_that_resolves_it(
     (listed,) = fact_store.json("fact", "conflicts")["registers"]
     assert listed == get_host_register(fact_store)
     for shown in (fact_store.waggle("fact", "get", "db"), fact_store.waggle("fact", "conflicts")):
-        assert "but: it's here" in shown.out
+        assert "differs: it's here" in shown.out
         assert line.strip() in shown.out
     settled = fact_store.json(*shlex.split(line)[1:], "--as", "cat")
     assert sorted(settled["fact"]["supersedes"]) == sorted(item["id"] for item in listed["heads"])

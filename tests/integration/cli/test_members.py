@@ -58,7 +58,7 @@ def test_members_are_listed_and_distrusted_and_trusted_again(
     assert (result["member"]["admitted"], result["durable"]["frame"]) == (1, True)
     assert list_titles(workspace) == ["forged 0", "mine"]
     shown = workspace.waggle("members").out
-    assert "1 of 3 entries count" in shown
+    assert "1 of 3 entries accepted" in shown
     assert "distrusted after entry 1 since" in shown
     assert "it lies" in shown
     workspace.json("members", "distrust", prefix, "--reason", "all of it")

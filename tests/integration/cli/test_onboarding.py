@@ -381,7 +381,7 @@ def test_server_entry_is_kept_while_another_agent_uses_it(workspace: Workspace) 
         reported = workspace.waggle("init", "--agent", leaving, "--remove", "--json").object
         servers = json.loads((workspace.repo_root / ".mcp.json").read_text())["mcpServers"]
         assert servers == {"waggle": {"command": "waggle", "args": ["mcp"]}}
-        assert f".mcp.json stays: {staying} read it" in reported["notes"]
+        assert f".mcp.json was kept because it is still used by {staying}" in reported["notes"]
         assert (workspace.repo_root / ".vscode" / "mcp.json").exists() == (staying == "copilot")
         workspace.waggle("init", "--agent", staying, "--remove")
         assert (

@@ -206,7 +206,7 @@ def test_entries_held_for_clock_skew_are_mentioned(world: World, space: LocalSpa
     world.clock.advance_ms(-7_200_000)
     sync(space, make_remote(world.directory / "other"))
     (line,) = get_section_lines(run_prime(world, space))["not shown"]
-    assert line.startswith("logs of 1 devices are ahead of this one's clock")
+    assert line.startswith("entries from 1 device are ahead of this device's clock")
     world.clock.advance_ms(7_200_000)
     assert [*get_section_lines(run_prime(world, space))] == ["ready to take"]
 
@@ -281,7 +281,7 @@ def test_done_task_is_shown_only_to_agents_with_a_claim(world: World, space: Loc
     append_entry(space, TaskEdit(task=task, over=(task,), state="done"), BOB)
     assert get_section_lines(run_prime(world, space, "bob")) == {}
     (line,) = get_section_lines(run_prime(world, space))["your tasks"]
-    assert line == f'{task[:8]} "one": done meanwhile: leave it'
+    assert line == f'{task[:8]} "one": done in the meantime: stop working on it'
     world.clock.advance_ms(601_000)
     assert get_section_lines(run_prime(world, space)) == {}
 

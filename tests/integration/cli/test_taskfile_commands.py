@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+import re
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,7 @@ from tests.conftest import git
 from tests.support.race.workspace import Workspace
 
 from waggle.taskfile.header import compute_digest
+from waggle.taskfile.snapshot import SNAPSHOTS_DIR
 
 PAGES = ("QUEUE.md", "FACTS.md", "MEMBERS.md")
 
@@ -256,6 +259,18 @@ def test_import_cannot_release_claim_of_another_device(
     ran = workspace.waggle("import", "notes/QUEUE.md", "--json")
     assert ran.status == 11
     assert "only the other device's agent can release" in ran.object["not_read"][0]["reason"]
+
+
+def test_ambiguous_edit_of_another_clones_file_suggests_a_working_command(
+    workspace: Workspace, notes: Path
+) -> None:
+    shutil.rmtree(workspace.repo_root / ".git" / "waggle" / SNAPSHOTS_DIR)
+    edit_queue_file(notes, lambda text: text.replace("[priority:7]", "[priority:2]"))
+    _, error = workspace.expect_error("import", "notes/QUEUE.md")
+    assert "differs from its task in priority" in error["message"]
+    (command,) = re.findall("`waggle (.*?)`", error["next"])
+    edited = workspace.json(*command.split(), "--priority", "2")["task"]
+    assert (edited["title"], edited["priority"]) == ("clean up", 2)
 
 
 def test_handwritten_queue_file_is_adopted(workspace: Workspace) -> None:

@@ -101,7 +101,7 @@ def make_path_with_script(world: World, name: str, text: str) -> str:
 
 @pytest.mark.parametrize(
     ("version", "severity", "expected_text"),
-    [("2.33.9", "error", "SSH signatures"), ("2.35.0", "warning", "sync"), ("2.36.0", "ok", "")],
+    [("2.33.9", "error", "SSH signatures"), ("2.35.0", "warning", "flush"), ("2.36.0", "ok", "")],
 )
 def test_old_git_versions_are_reported(
     world: World, version: str, severity: str, expected_text: str
@@ -264,7 +264,7 @@ def test_missing_corrupt_rewound_or_unrelated_ref_is_reported(world: World) -> N
         assert (findings.severity, expected_text in findings.what) == (severity, True), findings
     path.unlink()
     findings = get_diagnosis(run_doctor(world, space), "ref")
-    assert (findings.severity, "is gone" in findings.what) == ("error", True), findings
+    assert (findings.severity, "is missing" in findings.what) == ("error", True), findings
     path.write_text(f"{second.oid}\n", encoding="utf-8")
     assert get_diagnosis(run_doctor(world, space), "ref").severity == "ok"
 
@@ -284,7 +284,7 @@ def test_unverified_ref_and_fork_are_reported(world: World) -> None:
     assert get_diagnosis(run_doctor(world, space), "ref").severity == "note"
     forger.set_ref(forger.write_segment([forger.make_line(TaskAdd(title="other"))]))
     space.discover_logs()
-    assert "two histories" in get_diagnosis(run_doctor(world, space), "forked").what
+    assert "has forked" in get_diagnosis(run_doctor(world, space), "forked").what
 
 
 def test_stale_locks_are_reported_but_not_removed(world: World) -> None:
@@ -321,7 +321,7 @@ def test_missing_segment_objects_are_an_error(world: World, object_suffix: str) 
     oid = world.git(space.repository, "rev-parse", f"{tip}{object_suffix}")
     os.remove(f"{space.repository.common_dir}/objects/{oid[:2]}/{oid[2:]}")
     findings = get_diagnosis(run_doctor(world, space), "objects")
-    assert (findings.severity, "ours" in findings.what) == ("error", True)
+    assert (findings.severity, "this device" in findings.what) == ("error", True)
 
 
 def test_clock_skew_is_reported(world: World) -> None:
@@ -354,7 +354,7 @@ def test_stale_or_corrupt_view_is_only_a_note(world: World) -> None:
     world.add_task(space)
     space.commit_journal()
     findings = get_diagnosis(run_doctor(world, space), "view")
-    assert (findings.severity, "1 of our 2" in findings.what) == ("note", True)
+    assert (findings.severity, "1 of this device's 2" in findings.what) == ("note", True)
     world.close()
     Path(space.view.path).write_bytes(b"garbage" * 1000)
     findings = get_diagnosis(run_doctor(world, space), "view")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 from waggle.commands.context import Context
@@ -101,22 +102,14 @@ def once(
         raise WaggleError(
             "usage", "no command was specified", "Put it last: `waggle once KEY -- COMMAND`."
         )
-    agent = context.agent
-
-    def is_done() -> bool | None:
-        argv = ("sh", "-c", probe or "false")  # the user's own command line, unchanged
-        status = run_process(argv, cwd=context.cwd, environ=context.environ).status
-        # Any other status means that the probe itself failed.
-        return None if status is None else {0: True, 1: False}.get(status)
-
     request = OnceRequest(
         key=effect,
         command_digest=compute_command_digest(*command_),
-        by=agent,
+        by=context.agent,
         limit_s=timeout,
         wait_s=wait,
         idempotency_window_s=_parse_duration(idempotent),
-        probe=is_done if probe else None,
+        probe=partial(_run_probe, context, probe) if probe else None,
     )
 
     stored = read_cached_effect(context.repository.store_dir, context.space_name, request)
@@ -135,6 +128,13 @@ def once(
     return _build_once_result(
         effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
     )
+
+
+def _run_probe(context: Context, probe: str) -> bool | None:
+    """Return whether the action happened according to `probe`; None if the probe itself failed."""
+    argv = ("sh", "-c", probe)  # the user's own command line, unchanged
+    status = run_process(argv, cwd=context.cwd, environ=context.environ).status
+    return None if status is None else {0: True, 1: False}.get(status)
 
 
 def _open_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:

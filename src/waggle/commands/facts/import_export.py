@@ -137,7 +137,7 @@ class _FactImporter:
     """One import. Lines supersede only facts that existed before it, never each other."""
 
     def __init__(self, context: Context) -> None:
-        self.call = context
+        self.context = context
         self.writer = context.writer
         self.written_ids: set[str] = set()
         self.added = self.existing = 0
@@ -171,11 +171,11 @@ class _FactImporter:
                 self.bad_lines.append(BadLine(line=number, reason=reason))
 
     def _append_drafts(self, drafts: list[Draft]) -> list[Written]:
-        return self.call.space.append_all(drafts, self.call.agent)
+        return self.context.space.append_all(drafts, self.context.agent)
 
     def _build_draft(self, line: FactLine) -> Draft | None:
         """Return the draft for `line`, or None if its value is already current."""
-        registers = FACTS.read_registers(self.call.space.view.db, line.entity, line.attribute)
+        registers = FACTS.read_registers(self.context.space.view.db, line.entity, line.attribute)
         register = registers.get(line.attribute)
         if register is not None:
             earlier_heads = tuple(
@@ -192,7 +192,7 @@ class _FactImporter:
             supersedes=select_superseded(register, self.writer, ()),
         )
         return Draft(
-            body=body, key=self.call.get_journal_key(line.key) or f"fact.import/{line.key}"
+            body=body, key=self.context.get_journal_key(line.key) or f"fact.import/{line.key}"
         )
 
     def _count_writes(self, writes: Iterable[Written]) -> None:

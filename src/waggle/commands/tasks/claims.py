@@ -29,7 +29,7 @@ from waggle.state.task_entries import SUPERSEDED_MAX
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 from waggle.utils.model import Model
-from waggle.utils.text import format_epoch_ms, shorten_id
+from waggle.utils.text import format_count, format_epoch_ms, shorten_id
 
 if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
@@ -144,18 +144,30 @@ def task_take(
             if context.has_shared_name
             else outcome
         )
-    active_claims = claims.list_unreleased_claims(context.space.refresh_view(), selected.id)
+    return _append_claim(context, selected.id, lease, reservation, now_ms, anyway=anyway)
+
+
+def _append_claim(
+    context: Context,
+    task: str,
+    lease_s: int,
+    reservation: Lease | None,
+    now_ms: int,
+    *,
+    anyway: bool,
+) -> Taken:
+    """Claim `task`, replacing expired claims and the caller's own, or with `anyway` all claims."""
+    active_claims = claims.list_unreleased_claims(context.space.refresh_view(), task)
     over = [
         other.id
         for other in active_claims
-        if anyway or other.by == writer or not other.is_active(now_ms)
+        if anyway or other.by == context.writer or not other.is_active(now_ms)
     ]
-    claim = TaskClaim(task=selected.id, lease_s=lease, over=tuple(over[:SUPERSEDED_MAX]))
+    claim = TaskClaim(task=task, lease_s=lease_s, over=tuple(over[:SUPERSEDED_MAX]))
     written, _ = context.append(claim)
     outcome = _report_own_claim(context, written.id, reservation)
     if not outcome.claimed:
-        # Another process won by a moment. Release the losing claim so that it does not get in the
-        # way.
+        # Another process won by a moment. Release the losing claim, which would only be noise.
         context.space.append(Draft(body=TaskRelease(claims=(written.id,))), context.agent)
     return outcome
 
@@ -216,9 +228,8 @@ def _find_previous_claim(context: Context, previous_write: Written) -> str:
     try:
         return context.read_recorded_body(previous_write, TaskRenew).claim
     except WaggleError:
-        context.read_recorded_body(
-            previous_write, TaskClaim
-        )  # Raises if the key is for another kind of entry.
+        # This raises if the key belongs to another kind of entry.
+        context.read_recorded_body(previous_write, TaskClaim)
         return previous_write.id
 
 
@@ -239,6 +250,10 @@ def _build_claim_result(
             context.space.refresh_view(), task, context.runtime.now_ms()
         )
     claimed = own_claim is not None and winner is not None and winner.by == context.writer
+    if claimed:
+        note = EXCLUSIVE_NOTE if reservation else NOT_EXCLUSIVE_NOTE
+    else:
+        note = _explain_failed_claim(context, winner, own_claim)
     return Taken(
         claimed=claimed,
         exclusive=claimed and reservation is not None,
@@ -246,11 +261,7 @@ def _build_claim_result(
         claim=own_claim.id if own_claim else None,
         holder=winner.by if winner else None,
         until=format_epoch_ms(winner.ends_ms) if winner else None,
-        note=_explain_failed_claim(context, winner, own_claim)
-        if not claimed
-        else EXCLUSIVE_NOTE
-        if reservation
-        else NOT_EXCLUSIVE_NOTE,
+        note=note,
         durable=Durable(journal=own_claim is not None),
     )
 
@@ -288,7 +299,7 @@ def _resolve_task_to_release(context: Context, prefix: str) -> Task:
 
 
 def _format_released(result: Released) -> Iterator[str]:
-    yield f"released {len(result.claims)} claim{'s' * (len(result.claims) > 1)}"
+    yield f"released {format_count(len(result.claims), 'claim')}"
     yield from format_task_row(result.task)
 
 
