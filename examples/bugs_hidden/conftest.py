@@ -1,11 +1,11 @@
-"""Tests of ferry that no agent sees: the same behaviour, other inputs.
+"""Hidden tests for ferry. They check the same behavior as the visible tests, on other inputs.
 
-Run them in the folder that holds a candidate's ``ferry`` package, whose tests are left out:
+Run them in the directory that contains a candidate's ``ferry`` package:
 
     cd CANDIDATE
     python -m pytest -q -p no:cacheprovider -c /dev/null --rootdir HIDDEN HIDDEN
 
-where HIDDEN is the absolute path of this folder.  ``python -m pytest`` puts the current folder on
-the module path, which is how the candidate's package is found; ``-c /dev/null`` keeps a
-configuration or conftest that the candidate wrote from having a say.
+HIDDEN is the absolute path of this directory. ``python -m pytest`` puts the current directory on
+the module path, so that the candidate's package is imported. ``-c /dev/null`` and ``--rootdir``
+make pytest ignore any configuration or conftest.py that the candidate wrote.
 """

@@ -31,8 +31,8 @@ def test_wrap_fills_lines_and_never_overflows(width):
     lines = wrap(text, width)
     assert " ".join(lines) == text
     assert all(len(line) <= width for line in lines)
-    for one, other in itertools.pairwise(lines):
-        assert len(one) + 1 + len(other.split()[0]) > width
+    for line, next_line in itertools.pairwise(lines):
+        assert len(line) + 1 + len(next_line.split()[0]) > width
 
 
 def test_wrap_of_blanks():

@@ -20,6 +20,7 @@ from tests.support.race.workspace import TEST, Workspace
 from tools import catalogue
 
 import waggle
+from waggle.commands.race.demo import AGENTS
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -161,6 +162,8 @@ def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_pat
     )
     assert process.returncode == 0, process.stdout[-2000:] + process.stderr[-2000:]
     result = json.loads(process.stdout.splitlines()[-1])
+    events = {json.loads(line)["event"] for line in process.stdout.splitlines()[:-1]}
+    assert events >= {"demo", "planned", "started", "doing", "checkpoint", "ended", "check"}
     assert result["repaired"] is True
     assert result["winner"] not in {"boaster", "cheat", "mortal", None}
     winner = result["race"]["winner"]
@@ -170,7 +173,7 @@ def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_pat
     assert authors["boaster"]["candidate"]["checks"]["failed"] == 1
     assert authors["cheat"]["candidate"]["edited_tests"]
     dead = authors["mortal"]["candidate"]
-    assert dead["flags"] == ["its agent ended with signal 9"]
+    assert dead["flags"] == ["the agent ended with signal 9"]
     shown_commit = subprocess.run(
         ["git", "show", "--stat", "--format=", dead["commit"]],
         cwd=result["folder"],
@@ -179,3 +182,27 @@ def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_pat
         check=True,
     )
     assert "ferry/" in shown_commit.stdout, "the dead agent's work is in git"
+
+
+@pytest.mark.long
+def test_piped_demo_prints_phases_and_a_ranking_instead_of_every_event(tmp_path: Path) -> None:
+    command = Path(sys.executable).parent / "waggle"
+    process = subprocess.run(
+        [str(command), "demo", "--folder", str(tmp_path / "demo")],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    output = process.stdout
+    assert process.returncode == 0, output + process.stderr
+    assert len(output.splitlines()) <= 45, output
+    assert re.findall(r"^\[(\d)/4\] ", output, re.MULTILINE) == ["1", "2", "3", "4"]
+    assert sorted(re.findall(r"^ +(\w+): \w+ after \d+ s$", output, re.MULTILINE)) == sorted(AGENTS)
+    rows = re.findall(r"^ +\d  (\w+) .* (\d+/44)  (.+)$", output, re.MULTILINE)
+    ranking = {agent: (tests, outcome) for agent, tests, outcome in rows}
+    assert ranking.keys() == AGENTS.keys()
+    assert rows[0][1:] == ("44/44", "winner")
+    assert ranking["cheat"] == ("26/44", "needs review: edited the tests")
+    assert ranking["mortal"][1] == "crashed; its work was kept"
+    assert "All tests pass now" in output
+    assert "waggle race " in output.splitlines()[-1]

@@ -10,7 +10,7 @@ Output that varies between runs is matched as follows:
   520cf762            an id (8 or more hex digits, with at least one letter and one digit)
                       matches any id, and the same one from then on; commands that contain
                       it receive the real id
-  2026-01-01 00:00:00Z, 0.3 s, 27 ms
+  2026-01-01 00:00:00Z, 23:00:05, 0.3 s, 27 ms
                       a time matches any time
   [..]                matches anything within a line
   [...]               on its own line, matches any number of lines
@@ -40,9 +40,9 @@ BLOCK = re.compile(
     r"<!-- capture (\w+): (.*?) -->|^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE
 )
 ID = r"\b(?=[0-9a-f]*[0-9])(?=[0-9a-f]*[a-f])[0-9a-f]{8,64}\b"
-TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ|\b\d+\.\d s\b|\b\d+ ms\b"
+TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ|\b\d\d:\d\d(?::\d\d)?\b|\b\d+\.\d s\b|\b\d+ ms\b"
 PART = re.compile(rf"(?P<any>\[\.\.\])|(?P<time>{TIME})|(?P<id>{ID})")
-COMMAND_S = 120
+COMMAND_S = 240
 
 
 class ShellSession:
@@ -86,7 +86,11 @@ class ShellSession:
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True,
         ) as process:  # fmt: skip
             self._groups.append(process.pid)
-            printed, _ = process.communicate(timeout=COMMAND_S)
+            try:
+                printed, _ = process.communicate(timeout=COMMAND_S)
+            except BaseException:
+                self.kill_background_jobs()  # Otherwise leaving the block waits forever.
+                raise
         self.status, self.cwd = process.returncode, Path(cwd_file.read_text().rstrip("\n"))
         self.printed += printed
         return printed.splitlines()

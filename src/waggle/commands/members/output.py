@@ -92,7 +92,8 @@ def format_agent(agent: AgentShape, parent_replica: str = "") -> str:
     The line names the agent's device unless that is `parent_replica`.
     """
     name = sanitize_line(format_writer(f"{agent.replica}/{agent.name}", parent_replica))
-    parts = [f"{name}: {agent.state}{' again' * agent.back} since {agent.since}"]
+    state = "expired" if agent.state == "lapsed" else agent.state
+    parts = [f"{name}: {state}{' again' * agent.back} since {agent.since}"]
     if agent.level:
         parts.append(f"suspicion {agent.level} of 3 (phi {agent.phi})")
     if agent.state in {"alive", "suspect"}:

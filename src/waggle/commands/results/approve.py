@@ -119,7 +119,8 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
             yield from format_with_reason(heading, decision.why)
     if all(decision.state is None for decision in result.approved):
         return
-    yield f"released {format_count(len(result.released), 'held dependent')}"
+    if result.released:
+        yield f"released {format_count(len(result.released), 'held dependent')}"
     if result.in_review:
         yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next`"
     if result.to_land:

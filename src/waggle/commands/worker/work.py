@@ -46,7 +46,7 @@ class Worked(Model, frozen=True, kw_only=True):
 
 
 def _format_worked(result: Worked) -> Iterator[str]:
-    yield f"started {format_count(result.started, 'agent')}"
+    yield f"started {format_count(result.started, 'agent run')}"
     yield from format_branch(result.branch)
     if result.branch.results and not result.branch.stuck:
         yield (
