@@ -74,7 +74,7 @@ def test_directory_options_accumulate_and_override_environment(
     assert workspace.waggle(*arguments, cwd=tmp_path, env=missing_repo_env).object["tasks"]
     ran = workspace.waggle("task", "list", "--json", cwd=workspace.repo_root, env=missing_repo_env)
     assert ran.status == 7
-    assert "WAGGLE_REPO names" in ran.object["error"]["message"]
+    assert "(from WAGGLE_REPO)" in ran.object["error"]["message"]
     ran = workspace.waggle("-C", "nowhere", "prime", cwd=tmp_path)
     assert ran.status == 7
     agent = {**missing_repo_env, "WAGGLE_RUN": "run-1"}

@@ -141,7 +141,7 @@ def test_dissenting_voter_is_shown_with_reason(workspace: Workspace) -> None:
     workspace.json("vote", candidate_id, "--up", "--as", "bob")
     workspace.json("vote", candidate_id, "--down", "--as", "cy", "--reason", "breaks the API")
     assert workspace.json("choose")["disagreed"] == ["cy: breaks the API"]
-    assert "disagreed: cy: breaks the API" in workspace.waggle("choose").out
+    assert "voted against the winner: cy: breaks the API" in workspace.waggle("choose").out
 
 
 def test_own_vote_is_ignored_and_latest_vote_wins(workspace: Workspace) -> None:
