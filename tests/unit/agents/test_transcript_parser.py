@@ -99,7 +99,7 @@ def test_transient_error_is_cleared() -> None:
     lines = (RECORDED / "claude-busy.jsonl").read_bytes().splitlines(keepends=True)
     reader.feed(lines[1])
     assert reader.summary.error == ClientFailure(
-        kind="busy", message="overloaded (529), tries again: 1 of 10"
+        kind="busy", message="overloaded (529), retrying (1 of 10)"
     )
     reader.feed((RECORDED / "claude-repair.jsonl").read_bytes())
     assert reader.finish(0).error is None
