@@ -60,7 +60,7 @@ class CopyingSandbox:
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
         """Copy into a run what git does not track: environments, submodules and setup output."""
-        if mounts.is_provisioned(tree, sandsandboxed=False):
+        if mounts.is_provisioned(tree, sandboxed=False):
             return
         run_dirs.write_alternates(tree, run_dirs.list_object_dirs(self.repository))
         paths = mounts.list_provisionable_paths(self.repository)
