@@ -358,7 +358,7 @@ def test_missing_lfs_object_is_reported_before_any_change(workspace: Workspace) 
     (workspace.repo_root / ".git/lfs/objects" / name[:2] / name[2:4] / name).unlink()
     status, error = workspace.expect_error("apply")
     assert (status, error["happened"]) == (7, "no")
-    assert "the content of w.bin is not on this device" in error["message"]
+    assert "the Git LFS content of w.bin is not on this device" in error["message"]
     assert f"git lfs push --object-id REMOTE {name}" in error["next"]
     kept = {
         path: entry
