@@ -138,7 +138,7 @@ def _write_baseline_row(path: Path, name: str, now_ms: int) -> None:
 def _assert_all_received(space: LocalSpace, agents_per_device: int, now_ms: int) -> None:
     received = HeartbeatStore(space.store_dir, space.name).list_heartbeats()
     assert len(received) == len(DEVICES) * agents_per_device, "an agent's heartbeats are missing"
-    assert all(record.beat.at == now_ms for record in received), "a heartbeat did not arrive"
+    assert all(record.heartbeat.at == now_ms for record in received), "a heartbeat did not arrive"
 
 
 def measure_repository(repo_dir: Path) -> RepositorySize:

@@ -209,7 +209,7 @@ class RejectedRef(Struct, frozen=True):
     """A rejected ref: the object id that the remote advertised, and the reason."""
 
     oid: str
-    trouble: Trouble
+    failure: Trouble = msgspec.field(name="trouble")
 
 
 class Mirror(Struct, frozen=True, kw_only=True):

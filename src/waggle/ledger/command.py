@@ -97,7 +97,7 @@ def run_command_once(
     return result
 
 
-# --- Caller --- ------------------------------------------------------------------------------
+# --- caller ----------------------------------------------------------------------------------
 
 
 def _follow_runner(read_fd: int, on_output: OutputCallback) -> CommandResult:
@@ -145,7 +145,7 @@ def _tail_output(output_prefix: str, on_output: OutputCallback) -> Iterator[None
             yield
 
 
-# --- Runner --- ------------------------------------------------------------------------------
+# --- runner ----------------------------------------------------------------------------------
 
 
 def _run_detached(

@@ -151,7 +151,7 @@ def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval 
     )
 
 
-# --- Coordinator --- -------------------------------------------------------------------------
+# --- coordinator ----------------------------------------------------------------------------------
 
 
 class Coordinator:

@@ -200,7 +200,7 @@ def compute_presences(
     `detector_states` come from a running sync daemon.
     """
     memberships = {(record.replica, record.name): record for record in members}
-    heartbeats_by_agent = {(record.replica, record.beat.name): record for record in heartbeats}
+    heartbeats_by_agent = {(record.replica, record.heartbeat.name): record for record in heartbeats}
     states_by_agent = {(record.replica, record.name): record for record in detector_states}
     return [
         _compute_presence(
@@ -223,13 +223,13 @@ def _compute_presence(
 ) -> Presence:
     joined = timestamp_to_millis(member.joined) if member and not member.has_left else 0
     last_seen = max(_discard_future_time(joined, now_ms), _get_last_heartbeat_ms(received, now_ms))
-    lease = received.beat.lease if received else member.lease if member else 0
+    lease = received.heartbeat.lease if received else member.lease if member else 0
     until = last_seen + lease * 1000 if last_seen else 0
-    since = max(joined, received.beat.since) if received else joined
+    since = max(joined, received.heartbeat.since) if received else joined
     # Ignore the detector's state if a heartbeat has arrived since it was computed.
     current = (
         detector_state
-        if detector_state and received and received.heard <= detector_state.heard_ms
+        if detector_state and received and received.received_ms <= detector_state.received_ms
         else None
     )
     state: State = "alive"
@@ -238,7 +238,7 @@ def _compute_presence(
     elif now_ms > until:
         state, since = "lapsed", until
     elif current is not None and current.level:
-        state, since = "suspect", current.heard_ms
+        state, since = "suspect", current.received_ms
     return Presence(
         replica=agent_key[0],
         name=agent_key[1],
@@ -250,12 +250,16 @@ def _compute_presence(
         last_seen=last_seen,
         until=until,
         member=member,
-        heartbeat=received.beat if received else None,
+        heartbeat=received.heartbeat if received else None,
     )
 
 
 def _get_last_heartbeat_ms(received: ReceivedHeartbeat | None, now_ms: int) -> int:
-    return _discard_future_time(min(received.beat.at, received.heard), now_ms) if received else 0
+    return (
+        _discard_future_time(min(received.heartbeat.at, received.received_ms), now_ms)
+        if received
+        else 0
+    )
 
 
 def _discard_future_time(at_ms: int, now_ms: int) -> int:
@@ -270,5 +274,7 @@ def _has_returned(joined: int, received: ReceivedHeartbeat | None) -> bool:
     minimum lease.
     """
     return (
-        received is not None and bool(joined) and received.beat.since > joined + LEASE_S_MIN * 1000
+        received is not None
+        and bool(joined)
+        and received.heartbeat.since > joined + LEASE_S_MIN * 1000
     )

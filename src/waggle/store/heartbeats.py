@@ -58,8 +58,8 @@ class ReceivedHeartbeat(Struct, frozen=True, kw_only=True):
     """An agent's latest heartbeat and when it was received."""
 
     replica: str
-    beat: Heartbeat
-    heard: int
+    heartbeat: Heartbeat
+    received_ms: int
     """When it was first received (or created, if local), in milliseconds since 1970."""
     live: bool
     """Whether it was received live or created locally, rather than fetched through git."""
@@ -72,7 +72,7 @@ class DetectorState(Struct, frozen=True, kw_only=True):
     name: str
     level: int
     phi_milli: int
-    heard_ms: int
+    received_ms: int
     """When its last heartbeat was received, by the local wall clock."""
     intervals_ms: tuple[int, ...]
 
@@ -142,7 +142,10 @@ class HeartbeatStore:
                 doing=(previous.doing if previous else None) if doing is None else doing or None,
             )
             _save_heartbeat(
-                db, ReceivedHeartbeat(replica=replica, beat=heartbeat, heard=now_ms, live=True)
+                db,
+                ReceivedHeartbeat(
+                    replica=replica, heartbeat=heartbeat, received_ms=now_ms, live=True
+                ),
             )
             _evict_excess_agents(db, replica)
             return RenewalResult(
@@ -171,7 +174,7 @@ class HeartbeatStore:
             if row is None:
                 return None
             return row[0], [
-                received.beat for received in _load_replica_heartbeats(db, replica).values()
+                received.heartbeat for received in _load_replica_heartbeats(db, replica).values()
             ]
 
         return self.database.read(transaction, None)
@@ -284,7 +287,7 @@ class HeartbeatStore:
     def save_detector_states(self, states: Iterable[DetectorState]) -> None:
         """Replace the stored states of the sync daemon's failure detector."""
         rows = [
-            (state.replica, state.name, state.level, state.phi_milli, state.heard_ms,
+            (state.replica, state.name, state.level, state.phi_milli, state.received_ms,
              msgspec.json.encode(state.intervals_ms).decode())
             for state in states
         ]  # fmt: skip
@@ -322,9 +325,11 @@ def _replace_heartbeats(
     new_heartbeats = []
     for heartbeat in record.beats:
         previous = stored.get(heartbeat.name)
-        received = ReceivedHeartbeat(replica=replica, beat=heartbeat, heard=now_ms, live=live)
-        if previous is not None and heartbeat.counter <= previous.beat.counter:
-            received = replace(received, heard=previous.heard, live=previous.live)
+        received = ReceivedHeartbeat(
+            replica=replica, heartbeat=heartbeat, received_ms=now_ms, live=live
+        )
+        if previous is not None and heartbeat.counter <= previous.heartbeat.counter:
+            received = replace(received, received_ms=previous.received_ms, live=previous.live)
         else:
             new_heartbeats.append(heartbeat)
         _save_heartbeat(db, received)
@@ -341,7 +346,7 @@ def _load_agent_heartbeat(db: sqlite3.Connection, replica: str, name: str) -> He
     """Return one agent's heartbeat, or None."""
     query = f"{_SELECT_HEARTBEATS} WHERE replica=? AND name=?"
     row = db.execute(query, (replica, name)).fetchone()
-    return None if row is None else _decode_heartbeat_row(row).beat
+    return None if row is None else _decode_heartbeat_row(row).heartbeat
 
 
 def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
@@ -353,7 +358,7 @@ def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
 
 def _save_heartbeat(db: sqlite3.Connection, received: ReceivedHeartbeat) -> None:
     """Insert or replace an agent's heartbeat."""
-    heartbeat = received.beat
+    heartbeat = received.heartbeat
     db.execute(
         "INSERT OR REPLACE INTO beat VALUES(?,?,?,?,?,?,?,?,?,?)",
         (
@@ -365,7 +370,7 @@ def _save_heartbeat(db: sqlite3.Connection, received: ReceivedHeartbeat) -> None
             heartbeat.lease,
             heartbeat.note,
             heartbeat.doing,
-            received.heard,
+            received.received_ms,
             received.live,
         ),
     )

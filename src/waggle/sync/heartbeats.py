@@ -324,7 +324,7 @@ class LiveHeartbeats:
         received = self._call_or_default(
             self._heartbeats.list_heartbeats, list[ReceivedHeartbeat]()
         )
-        own = [record.beat for record in received if record.replica == replica]
+        own = [record.heartbeat for record in received if record.replica == replica]
         new_heartbeats = [heartbeat for heartbeat in own if heartbeat.counter > self._counter]
         self._counter = max((heartbeat.counter for heartbeat in own), default=self._counter)
         self._record_arrivals(replica, new_heartbeats, now_s)
@@ -369,7 +369,9 @@ class LiveHeartbeats:
 
     def _save_suspicions(self, suspicions: Mapping[AgentKey, Suspicion]) -> None:
         """Save the suspicions of the agents that are still present, and forget the others."""
-        present = {(item.replica, item.beat.name) for item in self._heartbeats.list_heartbeats()}
+        present = {
+            (item.replica, item.heartbeat.name) for item in self._heartbeats.list_heartbeats()
+        }
         for agent in suspicions.keys() - present:
             self._detector.forget_agent(agent)
         now_ms = self._space.runtime.now_ms()
@@ -379,7 +381,7 @@ class LiveHeartbeats:
                 name=agent[1],
                 level=item.level,
                 phi_milli=item.phi_milli,
-                heard_ms=now_ms - item.silent_ms,
+                received_ms=now_ms - item.silent_ms,
                 intervals_ms=item.intervals_ms,
             )
             for agent, item in suspicions.items()

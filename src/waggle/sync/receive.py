@@ -141,7 +141,7 @@ class _MirrorVerifier:
         self.oversized: dict[str, RejectedRef] = {}
         self.entries: dict[str, int] = {}
         self.findings = [
-            _make_rejected_finding(remote, name, refused.trouble)
+            _make_rejected_finding(remote, name, refused.failure)
             for name, refused in refused_refs.items()
         ]
         self.own_replicas = {self.own_replica, *space.journal.list_former_replicas()}
@@ -190,7 +190,7 @@ class _MirrorVerifier:
             )
             self.oversized[name] = RejectedRef(oid, make_remote_failure("large", reason))
             self.findings.append(
-                _make_rejected_finding(self.remote, name, self.oversized[name].trouble)
+                _make_rejected_finding(self.remote, name, self.oversized[name].failure)
             )
         return acceptable_tips
 

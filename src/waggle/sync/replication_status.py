@@ -97,7 +97,7 @@ def _count_holders(held_seqs: Sequence[int], seq: int) -> int:
     return sum(held_seq >= seq for held_seq in held_seqs)
 
 
-# --- Sync status of remotes --- --------------------------------------------------------------
+# --- sync status of remotes ---------------------------------------------------------------
 
 
 class RemoteStatus(Struct, frozen=True, kw_only=True):

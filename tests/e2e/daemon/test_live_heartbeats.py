@@ -45,15 +45,15 @@ def test_heartbeat_arrives_live_and_creates_no_git_object(clones: list[Path]) ->
     deadline = time.monotonic() + TIMEOUT_S
     with run_daemon(clone_a), run_daemon(clone_b):
         run_json(clone_a, "join", "--as", "ann", "--role", "build")
-        wait_for_agent(clone_b, "ann", lambda ann: ann["phi"] is not None, "was heard live")
+        wait_for_agent(clone_b, "ann", lambda ann: ann["phi"] is not None, "was received live")
         listing = ("for-each-ref", "--format=%(refname)", "refs/waggle/main")
         while not (own := git(clone_a, *listing)) or own not in git(clone_b, *listing):
-            assert time.monotonic() < deadline, "the frame with the join never came"
+            assert time.monotonic() < deadline, "the segment with the join entry never arrived"
         objects = git(clone_b, "count-objects", "-v")
         for number in range(5):
             run_json(clone_a, "beat", "--as", "ann", "--note", f"at {number}")
         ann = wait_for_agent(
-            clone_b, "ann", lambda ann: ann["note"] == "at 4", "said its last note"
+            clone_b, "ann", lambda ann: ann["note"] == "at 4", "sent its last note"
         )
         assert (ann["state"], ann["roles"]) == ("alive", ["build"])
         assert git(clone_b, "count-objects", "-v") == objects
@@ -66,7 +66,7 @@ def test_late_daemon_receives_the_last_heartbeat(clones: list[Path]) -> None:
     with run_daemon(clone_a):
         run_json(clone_a, "beat", "--as", "ann", "--note", "early")
         with run_daemon(clone_b):
-            ann = wait_for_agent(clone_b, "ann", lambda ann: ann["note"] == "early", "was told of")
+            ann = wait_for_agent(clone_b, "ann", lambda ann: ann["note"] == "early", "was reported")
     assert ann["state"] == "alive"
 
 
@@ -75,7 +75,7 @@ def test_silent_agent_is_suspected_until_its_next_heartbeat(clones: list[Path]) 
     with run_daemon(clone_a), run_daemon(clone_b) as listener:
         for number in range(INTERVALS_MIN + 2):
             run_json(clone_a, "beat", "--as", "ann", "--note", str(number))
-            wait_for_agent(clone_b, "ann", make_note_condition(number), "was heard")
+            wait_for_agent(clone_b, "ann", make_note_condition(number), "was received")
         for directory in (clone_a, clone_b):
             member = wait_for_agent(
                 directory, "ann", lambda ann: bool(ann["state"] == "suspect"), "was suspected"
@@ -89,4 +89,6 @@ def test_silent_agent_is_suspected_until_its_next_heartbeat(clones: list[Path]) 
         listener.wait()
         ann = find_agent(clone_b, "ann")
         assert ann is not None
-        assert (ann["state"], ann["phi"]) == ("alive", None), "without a node nobody is suspected"
+        assert (ann["state"], ann["phi"]) == ("alive", None), (
+            "no agent is suspected without a daemon"
+        )

@@ -98,7 +98,7 @@ def test_status_shows_how_many_replicas_have_the_entries(clones: list[Path]) -> 
         list_titles(clone_b, run_json(clone_a, "task", "add", "spread")["token"])
         deadline = time.monotonic() + TIMEOUT_S
         while not (replicas := run_json(clone_a, "status")["replicas"]):
-            assert time.monotonic() < deadline, "no node said that it holds the entry"
+            assert time.monotonic() < deadline, "no daemon reported having the entry"
     assert replicas == {run_json(clone_b, "status")["replica"]: 1}
     assert run_json(clone_a, "status")["spread"] == [
         {"first": 1, "last": 1, "remotes": 0, "replicas": 1}

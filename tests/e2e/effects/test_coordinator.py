@@ -120,7 +120,7 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     devices.offer_deploy("main", after=0)
     devices.waggle("agent", "ask", "deploy", "version=1.4", "--key", "deploy-1.4")
     refused = devices.waggle("main", "ask", "deploy", "version=1.4; reboot", status=2)
-    assert "not as effects.toml allows it" in refused["error"]["message"]
+    assert "not allowed by effects.toml" in refused["error"]["message"]
     devices.waggle("agent", "ask", "deploy", "version=1.4; reboot", "--key", "evil")
     devices.waggle("agent", "sync")
     devices.waggle("main", "sync")
@@ -130,7 +130,7 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     devices.waggle("main", "effects", "approve", "deploy-1.4")
 
     first = devices.start("main", "up")
-    read_until(first, "evil: not run: version: not as effects.toml allows it")
+    read_until(first, "evil: not run: version: not allowed by effects.toml")
     deadline = time.monotonic() + TIMEOUT_S
     while not os.path.exists(f"{devices.deployed}.first"):
         assert first.poll() is None, first.communicate()
@@ -155,7 +155,9 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     assert list_effect_states(devices.waggle("agent", "effects", "--all")) == [
         ("deploy-1.4", "done")
     ]
-    assert devices.waggle("agent", "effects")["done"] == 1, "or who asked would ask again"
+    assert devices.waggle("agent", "effects")["done"] == 1, (
+        "otherwise the requester would ask again"
+    )
     devices.waggle("backup", "sync")
     devices.waggle("agent", "sync")
     assert devices.waggle("agent", "ask", "deploy", "version=1.4", "--key", "deploy-1.4")["done"]

@@ -99,7 +99,7 @@ def test_failed_effect_is_in_doubt_and_not_rerun(device: CoordinatorDevice) -> N
         device.poll_until_idle()
         device.clock.advance_ms(2 * BACKOFF_MS)
     assert device.executions == ["1"]
-    assert len(device.reports) == 2, "how it ended, and that a person has to look"
+    assert len(device.reports) == 2, "the outcome, and that it needs manual review"
     assert "waggle effects resolve one" in device.reports[1]
 
 

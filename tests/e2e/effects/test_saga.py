@@ -124,7 +124,7 @@ def test_killed_step_blocks_the_saga_until_it_is_resolved(
     with pytest.raises(WaggleError, match="may have happened") as raised:
         run_trip(space, log, partial(book, log, "car"))
     assert raised.value.code == "undecided"
-    assert log == ["hotel"], "neither forwards nor back"
+    assert log == ["hotel"], "the saga neither continued nor was undone"
     space.effects.resolve("trip/car", not_done=True)
     run_trip(space, log, partial(book, log, "car"))
     assert log == ["hotel", "car"]

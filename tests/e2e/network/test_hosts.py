@@ -46,7 +46,7 @@ class EchoClient:
         pipe = self._process.stdout.fileno()
         while select.select([pipe], [], [], 0)[0]:
             data = os.read(pipe, 1 << 16)
-            assert data, "the talker ended"
+            assert data, "the echo process exited"
             *lines, self._buffer = (self._buffer + data).split(b"\n")
             self.events += map(json.loads, lines)
 
@@ -368,7 +368,7 @@ def test_any_fatal_signal_leaves_nothing(
     os.killpg(owner.pid, number)
     owner.communicate(timeout=TIMEOUT_S)
     for process in running:
-        assert select.select([process], [], [], TIMEOUT_S)[0], "a process did not end"
+        assert select.select([process], [], [], TIMEOUT_S)[0], "a process did not exit"
         os.close(process)
     assert watch.list_other_users() == []
 

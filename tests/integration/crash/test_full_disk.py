@@ -188,12 +188,12 @@ def test_commit_on_full_disk_can_be_retried(phase: str, disk: str, tally: Counte
             space.commit_journal()
         except WaggleError as error:
             assert error.code == "environment", f"{error.code}: {error}"  # noqa: PT017 - it may also succeed
-            tally["full disks: sealing refused"] += 1
+            tally["full disks: commit refused"] += 1
         space.runtime.on_crash_point = lambda _phase: None
         assert filled, f"{phase} was not reached"
         os.remove(filled[0])
     verify_recovery(directory, [acked], tally)
-    tally["full disks: sealing"] += 1
+    tally["full disks: committing"] += 1
 
 
 def _run_at_phase(phase: str, action: Callable[[], None]) -> Callable[[str], None]:

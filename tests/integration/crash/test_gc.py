@@ -80,8 +80,8 @@ def test_entries_survive_concurrent_gc(tmpfs_path: Path, tally: Counter[str]) ->
             writer.read_until(count + 1)
         writer.kill()
         writer.wait()
-    tally["git gc --prune=now beside a writer"] += collector.run_count
-    tally["entries acknowledged beside git gc"] += len(writer.acked)
+    tally["git gc --prune=now with a concurrent writer"] += collector.run_count
+    tally["entries acknowledged during git gc"] += len(writer.acked)
     assert not writer.errors, writer.errors
     verify_recovery(directory, [writer.acked], tally)
 
@@ -137,12 +137,12 @@ def test_attached_commits_survive_concurrent_gc(tmpfs_path: Path, tally: Counter
             entry, commit, lost = publish_commit(space, directory, len(commits), task)
             acked[commit] = entry
             commits.append(commit)
-            tally["commits that gc took before they were published"] += lost
+            tally["commits pruned before they were published"] += lost
             if len(commits) % 3 == 0:
                 segments = space.commit_journal()
                 assert not [segment for segment in segments if segment.missing]
-    tally["git gc --prune=now beside carried commits"] += collector.run_count
-    tally["carried commits"] += len(commits)
+    tally["git gc --prune=now with attached commits"] += collector.run_count
+    tally["attached commits"] += len(commits)
     verify_recovery(directory, [acked], tally)
     reachable = set(git(directory, "rev-list", get_own_ref(directory)).split())
     assert reachable.issuperset(commits)

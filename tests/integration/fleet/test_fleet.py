@@ -264,9 +264,9 @@ def break_ties_by_arrival(patch: pytest.MonkeyPatch) -> None:
 PLANTED: Mapping[str, Callable[[pytest.MonkeyPatch], None]] = {
     "an overwritten log is left": keep_overwritten_log,
     "a damaged line is signed": sign_unchecked,
-    "a filtered clone ends every seal": stop_at_a_filtered_clone,
+    "a filtered clone blocks every commit": stop_at_a_filtered_clone,
     "a clock ahead hides work": hide_the_future,
-    "a begun frame is dropped": drop_interrupted_segment,
+    "an interrupted segment is dropped": drop_interrupted_segment,
     "any running hash is adopted": adopt_any_hash,
     "a skipped sync": skip_a_sync,
     "a lost gap": lose_a_gap,

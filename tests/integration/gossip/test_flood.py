@@ -32,9 +32,9 @@ config = zenoh.Config()
 config.insert_json5("connect/endpoints", json.dumps(json.loads(sys.argv[1])))
 config.insert_json5("scouting/multicast/enabled", "false")
 session = zenoh.open(config)
-heard = queue.SimpleQueue()
-watch = session.declare_subscriber("waggle/1/**", heard.put)
-space = "/".join(str(heard.get(timeout=30).key_expr).split("/")[:3])
+received = queue.SimpleQueue()
+watch = session.declare_subscriber("waggle/1/**", received.put)
+space = "/".join(str(received.get(timeout=30).key_expr).split("/")[:3])
 watch.undeclare()
 messages = [[what, bytes.fromhex(data)] for what, data in json.load(sys.stdin)]
 for turn in itertools.count():
@@ -70,7 +70,9 @@ def build_junk_messages() -> list[tuple[str, str]]:
 
 def wait_for_progress(lines: IO[str]) -> None:
     """Wait until the flood has run for another 200 iterations."""
-    assert [lines.readline() for _ in range(2)] == ["flooding\n"] * 2, "it ended by itself"
+    assert [lines.readline() for _ in range(2)] == ["flooding\n"] * 2, (
+        "the flooding process exited early"
+    )
 
 
 @contextmanager

@@ -128,7 +128,7 @@ def check_concurrent_increments(
     confirmed, unanswered = swaps.count("yes"), swaps.count("none")
     assert 3 * times <= confirmed <= value <= confirmed + unanswered
     assert find_violations(convert_to_accesses(operations)) == []
-    assert is_linearizable(operations), "no order explains these answers"
+    assert is_linearizable(operations), "the history is not linearizable"
 
 
 SLOW = "sleep 0.0$(($$ % 9)); [ $(($$ % 7)) -gt 0 ] || kill -9 $PPID"

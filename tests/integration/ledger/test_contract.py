@@ -67,7 +67,7 @@ def test_closed_ledger_rejects_writes(everywhere: Devices) -> None:
     first, second = everywhere.add().ledger, everywhere.add().ledger
     first.put("a", b"1", None)
     assert first.close_and_redirect("elsewhere") == {"a": b"1"}
-    assert second.close_and_redirect("elsewhere") == {"a": b"1"}, "repeating it gives the same"
+    assert second.close_and_redirect("elsewhere") == {"a": b"1"}, "closing is idempotent"
     for ledger in (first, second):
         with pytest.raises(WaggleError, match="to elsewhere; nothing was written"):
             ledger.put("a", b"2", b"1")

@@ -91,7 +91,9 @@ def test_mirror_push_blocks_effects_until_restore(
     second.ledger.fetch_values("")
     delete_ledger(devices)
     for device in (first, second):
-        assert external_system.run_effect(device).state == "done", "what is done is known here"
+        assert external_system.run_effect(device).state == "done", (
+            "completed effects are known locally"
+        )
         with pytest.raises(WaggleError, match="was deleted") as raised:
             external_system.run_effect(device, "new")
         assert "`waggle ledger restore`" in raised.value.next_step
@@ -255,7 +257,7 @@ def test_outcome_missed_by_the_ledger_is_entered_later(
     assert external_system.run_effect(second).out == DONE.out
     secret_effect = external_system.run_effect(first, "secret")
     assert (secret_effect.state, secret_effect.out, secret_effect.kept) == ("done", "", True), (
-        "it stays on its device"
+        "the output stays on its device"
     )
     assert external_system.happened == []
 

@@ -50,7 +50,7 @@ def test_suspended_holder_loses_its_lease_and_has_the_lower_fence(
     second.renew(LEASE_S)
     second.release()
     clock.advance_ms(-10_000)
-    assert first.acquire(LEASE_S) > fence + 1, "it grows even where a clock goes back"
+    assert first.acquire(LEASE_S) > fence + 1, "the fence grows even if the clock goes back"
     first.release()
 
 
@@ -92,7 +92,7 @@ def test_copied_disk_does_not_hold_the_locks_of_the_original(devices: Devices) -
     devices.all.append(copy)
     first, second = (Lock(device.space, device.ledger, "staging", "x") for device in (device, copy))
     first.acquire(LEASE_S)
-    assert copy.space.replica == device.space.replica, "no sync has told it yet"
+    assert copy.space.replica == device.space.replica, "the copy has not synced yet"
     with pytest.raises(WaggleError, match="holds the lock"):
         second.acquire(LEASE_S)
     first.release()
@@ -151,7 +151,7 @@ def test_holder_survives_a_brief_ledger_outage(devices: Devices) -> None:
     hub, moved_hub = devices.directory / "hub.git", devices.directory / "away"
     hub.rename(moved_hub)
     clock.advance_ms(LEASE_S * 500)
-    assert lock.renew(LEASE_S) < LEASE_S / 5, "it is tried again soon"
+    assert lock.renew(LEASE_S) < LEASE_S / 5, "the renewal is retried soon"
     clock.advance_ms(LEASE_S * 450)
     with pytest.raises(WaggleError, match="did not respond"):
         lock.renew(LEASE_S)

@@ -132,7 +132,7 @@ def test_facts_members_and_log_are_preserved(store: LegacyStore) -> None:
     entries = len(store.run_json("log", "--limit", "0")["entries"])
     assert status["entries"] == entries == status["admitted"][status["replica"]]
     (remote,) = status["remotes"]
-    assert 30 < remote["own"] < entries, "what came after the last sync is here only"
+    assert 30 < remote["own"] < entries, "entries after the last sync are only local"
     store.run("sync")
     assert store.run_json("status")["remotes"][0]["own"] == entries
 

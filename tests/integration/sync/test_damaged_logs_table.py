@@ -166,7 +166,7 @@ def test_damage_is_diagnosed_and_repaired(
     messages = [item["what"] + item["next_step"] for item in run_doctor(setup.user)]
     matching = [item for item in messages if diagnosis in item]
     assert matching, messages
-    assert command.replace("PATH", "")[:11] in matching[0], "the doctor names another step"
+    assert command.replace("PATH", "")[:11] in matching[0], "doctor suggests a different command"
     argv = shlex.split(command.replace("PATH", str(world.directory / "other")))
     if argv[0] == "git":
         setup.user.git(*argv[1:])

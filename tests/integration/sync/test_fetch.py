@@ -70,7 +70,7 @@ def test_corrupt_log_excludes_only_itself(
     outcome = Fetcher(local_repo, address).fetch()
     assert outcome.logs == good
     assert set(outcome.bad) == {format_replica_id(9)}
-    assert outcome.bad[format_replica_id(9)].trouble.kind == "hostile"
+    assert outcome.bad[format_replica_id(9)].failure.kind == "hostile"
 
 
 def create_logs(hub: Path, numbers: Iterable[int]) -> None:
@@ -119,7 +119,7 @@ def test_oversized_log_is_aborted_and_not_fetched_again(hub: Path, local_repo: P
     fetcher = Fetcher(local_repo, hub)
     outcome = fetcher.fetch()
     assert outcome.logs == good
-    assert outcome.bad[format_replica_id(2)].trouble.kind == "large"
+    assert outcome.bad[format_replica_id(2)].failure.kind == "large"
     files = [path for path in (local_repo / ".git/objects").rglob("*") if path.is_file()]
     assert sum(path.stat().st_size for path in files) < ENTRY_BYTES
     second_outcome = fetcher.fetch()

@@ -154,9 +154,7 @@ def test_rolled_back_remote_is_not_followed(world: World, hub: Path) -> None:
     report = sync(space_b, make_remote(hub))
     assert [finding.kind for finding in get_only_remote(report).findings] == ["rewound"]
     assert read_accepted_seqs(space_b)[space_a.replica] == 2
-    assert space_a.replica in get_only_remote(report).pushed, (
-        "what the remote lost was not carried there again"
-    )
+    assert space_a.replica in get_only_remote(report).pushed, "the lost logs were not pushed again"
     assert get_only_remote(sync(space_a, make_remote(hub))).findings == ()
 
 
@@ -230,7 +228,7 @@ def test_locally_rewritten_history_is_restored_by_the_next_sync(
     report = sync(space_a, make_remote(hub))
     assert get_only_remote(report).trouble is None
     assert (report.replica, get_only_remote(report).own) == (replica, 3), (
-        "nothing is lost, nobody is new"
+        "no entry is lost and no replica is new"
     )
     assert space_a.rebuild_view() == 5
     assert space_a.commit_journal() == []
@@ -295,7 +293,7 @@ def test_entries_committed_offline_by_a_cloned_machine_are_appended_again(
         stored_ids = {row[0] for row in space.refresh_view().execute("SELECT id FROM task")}
         stored_ids |= {row[0] for row in space.refresh_view().execute("SELECT id FROM candidate")}
         assert stored_ids.issuperset(lost), "it is not known under its first id"
-    assert verify_logs(space_a).sound, "a file of a frame was left behind"
+    assert verify_logs(space_a).sound, "a file of a segment was not transferred"
 
 
 def test_invalid_segment_is_rejected_and_reported_and_the_rest_syncs(

@@ -63,7 +63,7 @@ def read_states(space: LocalSpace) -> dict[str, str]:
 
 def read_counters(space: LocalSpace) -> dict[str, int]:
     return {
-        record.beat.name: record.beat.counter
+        record.heartbeat.name: record.heartbeat.counter
         for record in HeartbeatStore(space.store_dir, space.name).list_heartbeats()
     }
 
@@ -79,13 +79,13 @@ def test_heartbeats_arrive_expire_and_resume(world: World, hub: Remote) -> None:
     assert read_states(space_b) == {"ann": "lapsed", "bob": "alive"}
     write_heartbeat(space_a, "ann")
     sync_heartbeats(space_a, hub)
-    assert sync_heartbeats(space_b, hub).fresh == 1, "bob's beat is no news"
+    assert sync_heartbeats(space_b, hub).fresh == 1, "bob's heartbeat is not new"
     assert read_states(space_b) == {"ann": "alive", "bob": "alive"}
 
 
 def test_unchanged_record_is_not_pushed_again(world: World, hub: Remote) -> None:
     space_a = world.open_space("one")
-    assert not sync_heartbeats(space_a, hub).pushed, "nobody beat"
+    assert not sync_heartbeats(space_a, hub).pushed, "there was no new heartbeat"
     write_heartbeat(space_a)
     assert sync_heartbeats(space_a, hub).pushed
     before = count_objects(world, space_a.repository)
@@ -130,7 +130,7 @@ def test_daemon_exchanges_heartbeats_at_most_once_per_interval(world: World, hub
     assert is_heartbeat_pushed()
     world.clock.advance_ms(-3_600_000)
     assert is_heartbeat_pushed(), "the clock was set back"
-    assert sync_heartbeats(space_a, hub).pushed is False, "whoever asks for a sync gets one"
+    assert sync_heartbeats(space_a, hub).pushed is False, "an explicit sync ignores the interval"
 
 
 def count_objects(world: World, repository: Repository | str) -> int:
@@ -319,7 +319,7 @@ def test_invalid_record_is_rejected_with_a_reason(
     report = sync_heartbeats(space_b, hub)
     assert list(report.refused) == [attacker.replica]
     assert reason in report.refused[attacker.replica]
-    assert read_states(space_b) == {"ann": "alive"}, "others are heard all the same"
+    assert read_states(space_b) == {"ann": "alive"}, "other devices' heartbeats are still received"
 
 
 def test_record_under_another_name_is_rejected(
@@ -332,7 +332,7 @@ def test_record_under_another_name_is_rejected(
     assert set(report.refused) == {space_a.replica, "no-replica"}
     assert read_counters(space_b) == {}
     write_heartbeat(space_a)
-    assert sync_heartbeats(space_a, hub).pushed, "the writer puts its own name right"
+    assert sync_heartbeats(space_a, hub).pushed, "the writer repairs its own ref"
     assert sync_heartbeats(space_b, hub).fresh == 1
 
 

@@ -282,7 +282,7 @@ def test_invalid_segment_in_place_of_an_honest_log_changes_nothing(scene: Scene)
     user.sync()
     bad = Forger(scene.objects)
     bad.replica = name
-    for oid in (bad.write_segment(bad.make_lines(1)), INVALID_LOGS["no frame"][0](forger)):
+    for oid in (bad.write_segment(bad.make_lines(1)), INVALID_LOGS["not a segment"][0](forger)):
         scene.force_ref(format_log_ref("main", name), oid)
         remote_report = user.sync(status=11)
         assert [(item["kind"], item["replica"]) for item in remote_report["findings"]] == [
@@ -552,5 +552,5 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
         for item in user.json("verify", status=8)["report"]["problems"]
         if item["harm"] == "error"
     }
-    assert error_reasons <= {"its comm", "its file"}, "candidates of which nothing was brought"
+    assert error_reasons <= {"its comm", "its file"}, "candidates whose commits were not attached"
     print(f"forged entries: {len(lines)}, commands that went on: {len(READ_COMMANDS)}")  # noqa: T201 - for `pytest -rP`

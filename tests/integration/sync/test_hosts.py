@@ -75,7 +75,7 @@ def test_sync_with_changes_is_one_fetch_and_one_push(world: World, host: Host) -
     assert services == ["git-upload-pack", "git-receive-pack"]
     host.requests.clear()
     sync(space_a, make_remote(host.address("hub.git")))
-    assert not [path for path in host.requests if "receive-pack" in path], "a push for nothing"
+    assert not [path for path in host.requests if "receive-pack" in path], "an unnecessary push"
 
 
 def test_password_is_never_prompted_for_or_shown(world: World, host: Host) -> None:

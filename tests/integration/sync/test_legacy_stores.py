@@ -39,7 +39,7 @@ def test_devices_cut_off_by_an_earlier_version_sync_again(
         assert (report["findings"], report["untaken"]) == ([], [])
         assert user.list_titles() == ["one, before", "one, cut off", "two, before", "two, cut off"]
         assert user.json("init")["replica"] == replica_ids[user.directory], (
-            "nobody had to begin anew"
+            "no device needed a new identity"
         )
         assert user.read_refs("refs/waggle-remote") == {}
         assert user.json("verify")["verified"]

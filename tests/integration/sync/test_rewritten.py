@@ -106,7 +106,7 @@ def test_filtered_content_stays_removed_and_the_rest_syncs(world: World, hub: Pa
     assert get_only_remote(sync(space_b, make_remote(hub))).untaken == ()
     world.add_task(space_a, "after")
     report = sync(space_a, make_remote(hub))
-    assert report.was is not None, "its log cannot go there as it is"
+    assert report.was is not None, "its log cannot be pushed unchanged"
     assert (get_only_remote(report).own, get_only_remote(report).trouble) == (3, None)
     late = clone(world, hub, "late")
     for space in (space_b, space_a, late):
@@ -115,7 +115,7 @@ def test_filtered_content_stays_removed_and_the_rest_syncs(world: World, hub: Pa
         assert space.refresh_view().execute("SELECT id FROM candidate").fetchall() == [
             (candidate.id,)
         ]
-    assert " secret" not in list_reachable_objects(hub), "a device brought back what was cut out"
+    assert " secret" not in list_reachable_objects(hub), "a device restored the removed secret"
 
 
 def replace_with_junk(hub: Path, ref: str) -> None:

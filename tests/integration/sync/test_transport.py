@@ -334,7 +334,7 @@ def test_users_ssh_is_used_and_cannot_prompt(
     wait_until("ssh has looked", lambda: "askpass=" in path.read_text())
     *terminal, rest = path.read_text().strip().split("\n")
     assert rest == expected
-    assert not any("/dev/pts" in row for row in terminal), "it has a terminal to ask at"
+    assert not any("/dev/pts" in row for row in terminal), "it can prompt on a terminal"
 
 
 def test_no_password_dialog_is_opened(world: World, hub: Path, local_repo: Path) -> None:
@@ -354,7 +354,7 @@ def test_no_password_dialog_is_opened(world: World, hub: Path, local_repo: Path)
         Transport(str(local_repo / ".git"), environ, 60).fetch(
             make_remote(host.address("hub.git")), [LOGS], LocalState()
         )
-        assert (world.directory / "asked").exists(), "what hands out credentials was not used"
+        assert (world.directory / "asked").exists(), "the credential helper was not used"
 
 
 IGNORE_TERM_SCRIPT = """trap '' TERM

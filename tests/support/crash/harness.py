@@ -180,13 +180,13 @@ def read_log_from_git(directory: str, ref: str) -> list[tuple[str, bytes]]:
     log: list[tuple[str, bytes]] = []
     for message, blob in _group_in_pairs(_parse_batch_output(completed.stdout)):
         fields = dict(row.split(": ", 1) for row in message.decode().split("\n") if ": " in row)
-        assert int(fields["first"]) == len(log) + 1, "a gap or an overlap between frames"
+        assert int(fields["first"]) == len(log) + 1, "a gap or an overlap between segments"
         assert blob.endswith(b"\n")
         for line in blob[:-1].split(b"\n"):
             last = hashlib.blake2b(last + line, digest_size=32).digest()
             log.append((last.hex(), line))
         assert int(fields["last"]) == len(log)
-        assert fields["hash"] == last.hex(), "the frame states another running hash"
+        assert fields["hash"] == last.hex(), "the segment states a different chain hash"
     return log
 
 
@@ -236,7 +236,7 @@ def verify_recovery(directory: str, acked: Sequence[dict[str, str]], tally: Coun
     tip = git(directory, "rev-parse", before) if before else ""
     with open_space(directory) as space:
         if before:
-            assert before.endswith(space.replica), "it goes on as another replica"
+            assert before.endswith(space.replica), "the store continues as a different replica"
         marker = space.append(Draft(body=TaskAdd(title="after the crash")), Agent(name="examiner"))
         commit_after_group_kill(space, tally)
         _, admitted, digest = space.compute_digest()
@@ -253,7 +253,7 @@ def verify_recovery(directory: str, acked: Sequence[dict[str, str]], tally: Coun
         del keys[None]
         assert not [key for key, count in keys.items() if count > 1], "a key was written twice"
         space.rebuild_view()
-        assert space.compute_digest()[2] == digest, "folding anew gives another view"
+        assert space.compute_digest()[2] == digest, "rebuilding produces a different view"
     if tip:
         git(directory, "merge-base", "--is-ancestor", tip, ref)
     problems = git(directory, "fsck", "--strict", "--no-dangling", "--no-progress")

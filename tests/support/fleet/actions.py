@@ -108,8 +108,8 @@ def sync(fleet: Fleet, device: Device, rng: random.Random) -> str:
         fleet.count["sync: a remote was out of reach"] += remote.trouble is not None
         for finding in remote.findings:
             fleet.count[f"found: {finding.kind}"] += 1
-    frames = "" if is_complete else ", and is told that it is not whole"
-    return f"syncs with {_format_remotes(numbers)}{frames}"
+    suffix = "" if is_complete else ", and the sync is reported as incomplete"
+    return f"syncs with {_format_remotes(numbers)}{suffix}"
 
 
 def _format_remotes(numbers: Sequence[int]) -> str:
@@ -263,7 +263,7 @@ def _force_ref(hub: Repo, ref: str, oid: str) -> None:
 def block_ref(fleet: Fleet, device: Device, rng: random.Random) -> str:
     """Block one log's ref or all of them: git allows no ref with the name of a ref directory."""
     number, ref, description = _choose_remote_log(device, rng)
-    hub, wrong = fleet.hubs[number], INVALID_LOGS["no frame"][0](fleet.enemies[number])
+    hub, wrong = fleet.hubs[number], INVALID_LOGS["not a segment"][0](fleet.enemies[number])
     if rng.random() < 0.5:
         _force_ref(hub, ref.rpartition("/")[0], wrong)
         return f"(somebody's ref shuts all logs out of remote{number})"
@@ -275,7 +275,7 @@ def block_ref(fleet: Fleet, device: Device, rng: random.Random) -> str:
 def overwrite(fleet: Fleet, device: Device, rng: random.Random) -> str:
     number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
-    _force_ref(hub, ref, INVALID_LOGS["no frame"][0](fleet.enemies[number]))
+    _force_ref(hub, ref, INVALID_LOGS["not a segment"][0](fleet.enemies[number]))
     return f"(somebody's commit takes the place of {description})"
 
 
@@ -290,17 +290,15 @@ def replay(fleet: Fleet, device: Device, rng: random.Random) -> str:
     number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
     shown = hub.refs.list_refs("refs/waggle/main/")
-    frames = (
+    segments = (
         [oid for oid, _ in SegmentReader(hub).walk_backward(shown[ref])]
         if _is_log(hub, shown.get(ref))
         else []
     )
-    chosen = rng.choice([*frames, *shown.values()] or [""])
+    chosen = rng.choice([*segments, *shown.values()] or [""])
     if chosen:
         _force_ref(hub, ref, chosen)
-    return (
-        f"({description} is replaced by {'an older frame' if chosen in frames else 'another log'})"
-    )
+    return f"({description} is replaced by {'an older segment' if chosen in segments else 'another log'})"
 
 
 def _is_log(hub: Repo, oid: str | None) -> bool:
@@ -331,14 +329,14 @@ def forge(fleet: Fleet, device: Device, rng: random.Random) -> str:
     if rng.random() < 0.5:
         name = rng.choice(FORGED)
         _force_ref(hub, forger.ref, INVALID_LOGS[name][0](forger))
-        return f"(a stranger pushes a log to remote{number}: {name})"
+        return f"(an unknown device pushes a log to remote{number}: {name})"
     known = device.query_ids("SELECT id FROM task ORDER BY id") or ["ab" * 32]
     chosen = rng.sample(MALFORMED_LINES, 3)
     lines = [
         make_raw_line(forger, item.replace(b"%s", rng.choice(known).encode())) for item in chosen
     ]
     _force_ref(hub, forger.ref, forger.write_segment(lines))
-    return f"(a stranger pushes odd entries to remote{number})"
+    return f"(an unknown device pushes odd entries to remote{number})"
 
 
 FORGED = ("signed by another key", "edited after signing", "another space", "wrong hash")
@@ -353,8 +351,8 @@ def fork(fleet: Fleet, device: Device, rng: random.Random) -> str:
     first, before = 1, None
     parents: tuple[str, ...] = ()
     if _is_log(hub, oid) and oid is not None and rng.random() < 0.7:
-        frames = [*SegmentReader(hub).walk_backward(oid)]
-        base, stated = rng.choice(frames)
+        segments = [*SegmentReader(hub).walk_backward(oid)]
+        base, stated = rng.choice(segments)
         thief.at = SegmentReader(hub).get_last_timestamp(base)
         first, before, parents = stated.last + 1, stated.hash, (base,)
     line = thief.make_line(TaskAdd(title=f"of the thief {rng.randrange(1000)}"))
@@ -458,5 +456,5 @@ def perform(fleet: Fleet, step: Step) -> str:
         device.close()
         return "crashes"
     except WaggleError as error:
-        fleet.count[f"told: {error.code}"] += 1
-        return f"is told {error.code!r}: {error.message}"
+        fleet.count[f"error: {error.code}"] += 1
+        return f"gets the error {error.code!r}: {error.message}"

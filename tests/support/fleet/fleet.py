@@ -252,7 +252,7 @@ class Fleet:
                 if error.code != "damaged" or not tries_left:
                     law = f"it does not go on: {error.code}"
                     raise InvariantError(law, f"{device.name}: {error}") from error
-                self.count["told: damaged"] += 1
+                self.count["error: damaged"] += 1
             else:
                 return
 

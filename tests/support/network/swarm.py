@@ -152,7 +152,7 @@ class Device:
                 argv, stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT, **popen
             )
         wait_until(
-            f"the node of {self.name}",
+            f"the sync daemon of {self.name}",
             lambda: bool(self.list_events("open")) or daemon.poll() is not None,
         )
         assert daemon.poll() is None, self.read_daemon_output()
@@ -241,7 +241,8 @@ class Swarm:
     def read_daemon_outputs(self) -> str:
         """Return the output of each device's daemon."""
         return "\n".join(
-            f"{device.name}'s node:\n{device.read_daemon_output()}" for device in self.devices
+            f"{device.name}'s sync daemon:\n{device.read_daemon_output()}"
+            for device in self.devices
         )
 
     def counts(self) -> Counter[str]:

@@ -217,7 +217,7 @@ def create_junk_chain(hub: Path, forger: Forger, count: int) -> str:
 
 def create_junk_refs(hub: Path, forger: Forger, count: int) -> None:
     """Create refs that point to no segment, half of them named like replicas."""
-    oid = INVALID_LOGS["no frame"][0](forger)
+    oid = INVALID_LOGS["not a segment"][0](forger)
     names = [f"{number:032x}" if number % 2 else f"junk-{number}" for number in range(count)]
     rows = "".join(f"create refs/waggle/main/{name} {oid}\n" for name in names)
     git(hub, "update-ref", "--stdin", data=rows.encode())
@@ -231,24 +231,26 @@ def make_extra_field_attack(text: bytes) -> Callable[[Forger], str]:
     )
 
 
-CAUGHT_BY_GIT = {"on a frame that is missing", "a directory for entries"}
+CAUGHT_BY_GIT = {"missing parent segment", "a directory for entries"}
 """The attacks that git itself refuses to accept or to send."""
 ATTACKS: dict[str, Attack] = {
     **{
-        name: Attack(make, why, {"a gap": 2, "the same frame twice": 2}.get(name, 0))
+        name: Attack(make, why, {"a gap": 2, "the same segment twice": 2}.get(name, 0))
         for name, (make, why) in INVALID_LOGS.items()
         if name not in CAUGHT_BY_GIT
     },
-    "another's frame": Attack(forge_other_replica_segment, "for another log or by another device"),
-    "another's frame, signed again": Attack(
+    "another replica's segment": Attack(
+        forge_other_replica_segment, "for another log or by another device"
+    ),
+    "another replica's segment, signed again": Attack(
         forge_resigned_segment, "another log or by another device"
     ),
     "another's lines, signed again": Attack(forge_copied_lines, "chain hash"),
     "replayed from another space": Attack(forge_other_space_segment, "another log"),
-    "two frames swapped": Attack(forge_swapped_segments, "follows seq 2", 2),
+    "two segments swapped": Attack(forge_swapped_segments, "follows seq 2", 2),
     "hash of other lines": Attack(forge_wrong_hash, "chain hash"),
-    "clock stands": Attack(forge_stalled_clock, "timestamp"),
-    "clock goes back in the second frame": Attack(
+    "clock does not advance": Attack(forge_stalled_clock, "timestamp"),
+    "clock goes back in the second segment": Attack(
         forge_backward_clock_in_second_segment, "timestamp", 2
     ),
     "too many entries": Attack(forge_too_many_entries, "is empty or has more than"),

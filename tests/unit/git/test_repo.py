@@ -134,7 +134,9 @@ def test_unpublished_commits_are_listed_oldest_first(repo: Repo) -> None:
     merge = write_commit(repo, "merge", second, side)
     assert list(repo.list_unpublished_commits([merge]))[0::3] == [first, merge]
     repo.refs.set_ref("refs/heads/main", merge)
-    assert len(repo.list_unpublished_commits([merge])) == 4, "a branch of the user's is no remote's"
+    assert len(repo.list_unpublished_commits([merge])) == 4, (
+        "a local branch does not count as published"
+    )
     repo.refs.set_ref("refs/remotes/origin/main", second)
     assert repo.list_unpublished_commits([merge]) == {side: [first], merge: [second, side]}
     repo.refs.set_ref(REF, side)

@@ -125,7 +125,7 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     "not signed": (forge_unsigned, "not signed"),
     "edited after signing": (forge_edited_message, "does not match the content"),
     "tree swapped after signing": (forge_swapped_tree, "does not match the content"),
-    "no frame": (forge_ordinary_commit, "not a log segment"),
+    "not a segment": (forge_ordinary_commit, "not a log segment"),
     "another space": (
         lambda f: f.write_segment(f.make_lines(1), overrides={"space": "other"}),
         "another log",
@@ -161,9 +161,9 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     "reordered": (lambda f: f.write_segment(f.make_lines(3)[::-1]), "timestamp"),
     "repeated": (lambda f: f.write_segment(f.make_lines(1) * 2), "timestamp"),
     "a gap": (forge_with_gap, "out of order|follows seq 2"),
-    "the same frame twice": (forge_replayed, "chain hash|timestamp"),
+    "the same segment twice": (forge_replayed, "chain hash|timestamp"),
     "without its beginning": (forge_without_start, "follows seq 0"),
-    "on a frame that is missing": (forge_with_missing_parent, "missing"),
+    "missing parent segment": (forge_with_missing_parent, "missing"),
     "no final newline": (forge_truncated, "truncated"),
     "no lines at all": (lambda f: f.write_segment(f.make_lines(1), blob=b""), "truncated"),
     "an empty line": (
@@ -201,7 +201,7 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
 }
 
 
-VALID_ENTRIES_BEFORE = {"a gap": 2, "the same frame twice": 2}
+VALID_ENTRIES_BEFORE = {"a gap": 2, "the same segment twice": 2}
 """The number of entries in valid segments before the invalid one, which are accepted."""
 
 
@@ -269,7 +269,7 @@ def test_ref_not_named_after_replica_is_reported(world: World, space: LocalSpace
     forger.set_ref(oid)
     space.objects.refs.set_ref("refs/waggle/main/0", oid)
     assert [item.replica for item in space.discover_logs()] == ["0"]
-    assert len(list_visible_tasks(space.refresh_view())) == 1, "the log behind it counts"
+    assert len(list_visible_tasks(space.refresh_view())) == 1, "the log itself is accepted"
     assert "does not name a device" in verify_logs(space).problems[0].reason
 
 

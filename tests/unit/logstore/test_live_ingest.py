@@ -74,9 +74,7 @@ def test_ingested_lines_are_visible_to_another_reader(
     before = other.get_version(), ingester.get_version()
     assert ingester.ingest_message(writer.make_message(4, 5)).status == "appended"
     assert other.get_version() != before[0]
-    assert ingester.get_version() != before[1], (
-        "the node reads what it heard over the same connection"
-    )
+    assert ingester.get_version() != before[1], "the daemon reads through its own connection"
     assert read_buffered_lines(other, writer) == writer.lines
     assert read_buffered_lines(other, writer, 3) == writer.lines[3:]
     end = other.get_heads()[writer.replica]
@@ -582,7 +580,7 @@ def test_deleted_file_is_recreated_and_found_by_readers(
     assert read_buffered_lines(other, writer) == writer.lines[:1]
     other.close()
     assert read_buffered_lines(ingester, writer) == writer.lines[:1], (
-        "a reader that leaves takes nothing along"
+        "closing a reader discards nothing"
     )
 
 
@@ -641,11 +639,11 @@ def test_killed_daemon_leaves_valid_prefix_for_next_one(world: World, space: Loc
             for _ in range(world.random.randint(1, 80)):
                 reported_seq = int(daemon.stdout.readline())
                 assert len(read_buffered_lines(other, writer, seen)) + seen >= reported_seq, (
-                    "what was taken is there"
+                    "ingested lines are present"
                 )
             daemon.kill()
         lines = read_buffered_lines(other, writer)
         assert lines == writer.lines[: len(lines)]
-        assert len(lines) >= reported_seq > seen, "what was taken stays"
+        assert len(lines) >= reported_seq > seen, "ingested lines are kept"
         seen = reported_seq
     other.close()

@@ -27,12 +27,12 @@ MEMBER = Membership(
 )  # fmt: skip
 RECEIVED = ReceivedHeartbeat(
     replica=REPLICA,
-    beat=Heartbeat(name="ann", counter=1, at=NOW_MS + 1000, since=NOW_MS, lease=60),
-    heard=NOW_MS + 1500,
+    heartbeat=Heartbeat(name="ann", counter=1, at=NOW_MS + 1000, since=NOW_MS, lease=60),
+    received_ms=NOW_MS + 1500,
     live=True,
 )
 SUSPECTED = DetectorState(
-    replica=REPLICA, name="ann", level=2, phi_milli=5300, heard_ms=NOW_MS + 1500, intervals_ms=()
+    replica=REPLICA, name="ann", level=2, phi_milli=5300, received_ms=NOW_MS + 1500, intervals_ms=()
 )
 
 
@@ -55,8 +55,10 @@ def get_presence(
 def build_heartbeat(
     at_ms: int, since_ms: int = NOW_MS, received_ms: int | None = None
 ) -> ReceivedHeartbeat:
-    heartbeat = replace(RECEIVED.beat, at=at_ms, since=since_ms)
-    return replace(RECEIVED, beat=heartbeat, heard=at_ms if received_ms is None else received_ms)
+    heartbeat = replace(RECEIVED.heartbeat, at=at_ms, since=since_ms)
+    return replace(
+        RECEIVED, heartbeat=heartbeat, received_ms=at_ms if received_ms is None else received_ms
+    )
 
 
 # --- entries ----------------------------------------------------------------------------------
@@ -132,7 +134,7 @@ def test_returning_agent_is_alive_since_its_return() -> None:
 def test_suspicion_needs_a_daemon_that_saw_the_latest_heartbeat() -> None:
     presence = get_presence(30, watched=SUSPECTED)
     assert (presence.state, presence.level, presence.phi_milli) == ("suspect", 2, 5300)
-    assert presence.since == SUSPECTED.heard_ms
+    assert presence.since == SUSPECTED.received_ms
     assert get_presence(30, watched=replace(SUSPECTED, level=0)).state == "alive"
     assert get_presence(30).level == 0
     assert get_presence(100, watched=SUSPECTED).state == "lapsed"

@@ -31,7 +31,7 @@ def test_log_far_in_future_is_abandoned_for_new_replica(world: World, space: Loc
     # The post-dated entry is appended again, so that other devices need not wait for its time.
     assert (now.seq, timestamp_to_millis(now.at)) == (2, world.clock.now)
     assert space.objects.refs.get(f"refs/waggle/main/{old_replica}"), (
-        "what the old replica wrote is sealed"
+        "the old replica's entries are committed"
     )
     assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == {
         "from next year",
@@ -40,7 +40,7 @@ def test_log_far_in_future_is_abandoned_for_new_replica(world: World, space: Loc
     assert verify_logs(space).sound
     world.clock.advance_ms(YEAR_MS)
     assert len(list_visible_tasks(space.refresh_view())) == 2, (
-        "its time has come, and it is no second task"
+        "the entry is accepted now, without a duplicate"
     )
 
 

@@ -52,7 +52,7 @@ def generate_history(random: Random, key: int) -> list[SignedHeartbeats]:
 
 
 def list_contents(heartbeats: HeartbeatStore) -> list[tuple[str, Heartbeat]]:
-    return [(item.replica, item.beat) for item in heartbeats.list_heartbeats()]
+    return [(item.replica, item.heartbeat) for item in heartbeats.list_heartbeats()]
 
 
 def merge(
@@ -101,8 +101,8 @@ def test_repeated_heartbeat_keeps_its_arrival_time(heartbeats: HeartbeatStore) -
     ]
     merge(heartbeats, sign_heartbeats(KEYS[0], "main", 2, batch), NOW_MS + 5000, live=False)
     ann, bob = heartbeats.list_heartbeats()
-    assert (ann.heard, ann.live) == (NOW_MS, True)
-    assert (bob.heard, bob.live) == (NOW_MS + 5000, False)
+    assert (ann.received_ms, ann.live) == (NOW_MS, True)
+    assert (bob.received_ms, bob.live) == (NOW_MS + 5000, False)
 
 
 INVALID_RECORDS = {
@@ -207,8 +207,8 @@ def test_store_learns_its_used_counters_from_remote(heartbeats: HeartbeatStore) 
     result = heartbeats.merge_record(make_record(used, "zoe"), NOW_MS, live=False, own_replica=own)
     assert result.status == "older"
     assert result.new_heartbeats == ()
-    assert [item.beat.name for item in heartbeats.list_heartbeats()] == ["ann"], (
-        "of itself it knows better"
+    assert [item.heartbeat.name for item in heartbeats.list_heartbeats()] == ["ann"], (
+        "a device ignores copies of its own record"
     )
     (counter, _) = heartbeats.get_unsigned_record(own) or (0, [])
     assert counter > used
@@ -217,9 +217,9 @@ def test_store_learns_its_used_counters_from_remote(heartbeats: HeartbeatStore) 
 def test_agents_per_replica_are_limited(heartbeats: HeartbeatStore) -> None:
     for number in range(HEARTBEATS_MAX + 2):
         heartbeats.renew_membership(OWN, f"agent {number:03}", NOW_MS + number, lease=60)
-    names = [item.beat.name for item in heartbeats.list_heartbeats()]
+    names = [item.heartbeat.name for item in heartbeats.list_heartbeats()]
     assert len(names) == HEARTBEATS_MAX
-    assert names[0] == "agent 002", "whoever was silent for longest goes"
+    assert names[0] == "agent 002", "the agent that was silent longest is evicted"
 
 
 def test_unknown_replicas_cannot_evict_known_ones(heartbeats: HeartbeatStore) -> None:
@@ -231,7 +231,7 @@ def test_unknown_replicas_cannot_evict_known_ones(heartbeats: HeartbeatStore) ->
             signed, NOW_MS + number, live=True, own_replica=OWN, is_unknown=True
         )
     assert heartbeats.get_signed_record(make_record(1).replica) is not None
-    assert [item.beat.name for item in heartbeats.list_heartbeats()] == ["ann"]
+    assert [item.heartbeat.name for item in heartbeats.list_heartbeats()] == ["ann"]
 
 
 # --- the file ---------------------------------------------------------------------------------
@@ -273,7 +273,7 @@ def test_reading_creates_no_file(heartbeats: HeartbeatStore, tmp_path: Path) -> 
 
 def test_detector_states_are_stored_for_other_processes(heartbeats: HeartbeatStore) -> None:
     state = DetectorState(
-        replica=OWN, name="ann", level=2, phi_milli=5100, heard_ms=NOW_MS, intervals_ms=(10, 20)
+        replica=OWN, name="ann", level=2, phi_milli=5100, received_ms=NOW_MS, intervals_ms=(10, 20)
     )
     heartbeats.save_detector_states([state])
     assert heartbeats.load_detector_states() == [state]
@@ -304,7 +304,7 @@ def test_concurrent_processes_lose_no_heartbeat(heartbeats: HeartbeatStore, tmp_
     counters = sorted(int(counter) for output in outputs for counter in output)
     assert counters == list(range(NOW_MS, NOW_MS + 150))
     latest: dict[str, ReceivedHeartbeat] = {
-        item.beat.name: item for item in heartbeats.list_heartbeats()
+        item.heartbeat.name: item for item in heartbeats.list_heartbeats()
     }
     for name, output in zip(("ann", "bob", "eve"), outputs, strict=True):
-        assert latest[name].beat.counter == int(output[-1])
+        assert latest[name].heartbeat.counter == int(output[-1])

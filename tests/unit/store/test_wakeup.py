@@ -86,7 +86,7 @@ def test_wakeup_from_any_process_reaches_daemon(tmp_path: Path, listener: Wakeup
         listener.drain()
         seen = set(os.listdir(tmp_path))
     for writer in writers:
-        assert writer.communicate()[0] == "False\n", "ringing imports nothing heavy"
+        assert writer.communicate()[0] == "False\n", "waking the daemon imports nothing heavy"
 
 
 def test_drain_reads_everything_without_blocking(tmp_path: Path, listener: WakeupListener) -> None:

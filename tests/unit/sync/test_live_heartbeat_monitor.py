@@ -40,7 +40,7 @@ class FakeDaemon:
             self.live.receive_message(message, self.now_s)
 
     def list_agent_names(self) -> list[str]:
-        return [record.beat.name for record in self.heartbeats.list_heartbeats()]
+        return [record.heartbeat.name for record in self.heartbeats.list_heartbeats()]
 
     def read_levels(self) -> dict[str, int]:
         self.live.update_suspicions(self.now_s)
@@ -97,7 +97,7 @@ def test_silence_is_suspected_until_the_next_heartbeat(
     sender.now_s += 4 * HEARTBEAT_S
     assert sender.read_levels() == receiver.read_levels() == {"ann": 3}
     (state,) = receiver.heartbeats.load_detector_states()
-    assert state.heard_ms == world.clock() - 4 * HEARTBEAT_S * 1000
+    assert state.received_ms == world.clock() - 4 * HEARTBEAT_S * 1000
     exchange_heartbeats(world, sender, receiver, 1)
     assert receiver.read_levels() == {"ann": 0}
 

@@ -112,7 +112,7 @@ def test_distrust_removes_entries_and_trust_restores_them(world: World, space: L
     append_decision(space, Trust, forger.replica, made_ms=3)
     assert len(list_titles(space)) == 4
     append_decision(space, Distrust, forger.replica, made_ms=2, last=1)
-    assert len(list_titles(space)) == 4, "an older decree changes nothing"
+    assert len(list_titles(space)) == 4, "an older decision changes nothing"
     assert get_member(space, forger.replica).held_back is None
     assert len(space.get_accepted_entries().read_latest(forger.replica, 2)) == 2
 
@@ -281,9 +281,9 @@ def test_fork_is_resolved_by_admitting_entry_of_one_history(
     extra_line = forger.make_line(TaskAdd(title="more"))
     forger.set_ref(forger.write_segment([extra_line], first=4, before=last, parents=(oid,)))
     space.discover_logs()
-    assert "more" in list_titles(space), "the history that was admitted goes on"
+    assert "more" in list_titles(space), "the accepted history continues"
     append_decision(space, Admit, forger.replica, made_ms=2, entry=ends[1 - which][1])
-    assert ("right", "left")[which] in list_titles(space), "the operator thinks again"
+    assert ("right", "left")[which] in list_titles(space), "the operator reverses the decision"
     assert "more" not in list_titles(space)
     before = space.compute_digest()
     space.rebuild_view()
@@ -319,7 +319,7 @@ def test_future_entries_are_accepted_up_to_admitted_entry(world: World, space: L
     append_decision(space, Admit, forger.replica, entry=ids[2])
     assert list_titles(space) == ["later 0", "later 1", "now"]
     append_decision(space, Distrust, forger.replica, last=2)
-    assert list_titles(space) == ["later 0", "now"], "to admit lifts no distrust"
+    assert list_titles(space) == ["later 0", "now"], "admitting does not lift distrust"
     append_decision(space, Trust, forger.replica, made_ms=2)
     world.clock.advance_ms(DRIFT_MS_MAX)
     assert len(list_titles(space)) == 4
@@ -340,11 +340,13 @@ def test_listed_policy_accepts_only_own_and_trusted_logs(world: World) -> None:
     assert list_titles(space) == ["friend's", "mine"]
     assert get_member(space, unlisted.replica).held_back == "unlisted"
     assert get_member(space, unlisted.replica).agents == ("eve",)
-    assert space.get_distrusted_replicas() == frozenset(), "it is fetched: it may carry decrees"
+    assert space.get_distrusted_replicas() == frozenset(), (
+        "it is fetched, as it may contain decisions"
+    )
     append_decision(space, Trust, unlisted.replica)
     assert len(list_titles(space)) == 3
     append_decision(space, Distrust, friend.replica, last=0)
-    assert list_titles(space) == ["mine", "stranger's"], "a decree beats the settings"
+    assert list_titles(space) == ["mine", "stranger's"], "a decision overrides the settings"
 
 
 # --- with live sync ------------------------------------------------------------------------------

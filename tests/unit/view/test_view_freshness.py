@@ -40,7 +40,7 @@ def test_up_to_date_reader_runs_only_two_version_queries(world: World, space: Lo
     other = world.open_space(space.repository)
     assert len(trace_update(other)) > 2
     assert trace_update(other) == ["PRAGMA data_version"] * 2, (
-        "after a look that found nothing to fold"
+        "after a refresh that found nothing to fold"
     )
 
 

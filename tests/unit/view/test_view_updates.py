@@ -339,7 +339,7 @@ def test_written_line_is_found_by_reading_one_segment(
     copy = world.open_space(world.copy_repository(space, "copy"))
     world.add_task(copy, "by a new replica")
     lines = [copy.updater.reader.find_written_line(item.seq, item.id) for item in written]
-    assert all(lines), "they stand in the log of the old one"
+    assert all(lines), "they are in the old replica's log"
 
 
 def test_up_to_date_reader_sees_other_processes_changes(world: World) -> None:
@@ -349,7 +349,7 @@ def test_up_to_date_reader_sees_other_processes_changes(world: World) -> None:
     assert list_titles(space) == list_titles(other) == {"mine"}
     world.add_task(other, "another process's")
     assert list_titles(space) == {"mine", "another process's"}, (
-        "appended elsewhere, folded by nobody"
+        "appended elsewhere and not folded yet"
     )
     world.add_task(other, "folded there")
     assert len(list_titles(other)) == len(list_titles(space)) == 3, "folded elsewhere"
