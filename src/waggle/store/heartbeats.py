@@ -352,7 +352,12 @@ def _load_agent_heartbeat(db: sqlite3.Connection, replica: str, name: str) -> He
 def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
     names = ("name", "counter", "at", "since", "lease", "note", "doing")
     heartbeat = dict(zip(names, row[1:8], strict=True))
-    fields = {"replica": row[0], "beat": heartbeat, "heard": row[8], "live": bool(row[9])}
+    fields = {
+        "replica": row[0],
+        "heartbeat": heartbeat,
+        "received_ms": row[8],
+        "live": bool(row[9]),
+    }
     return msgspec.convert(fields, ReceivedHeartbeat)
 
 

@@ -123,7 +123,7 @@ def test_disallowed_value_runs_nothing_and_is_reported_once(device: CoordinatorD
     device.poll_until_idle()
     device.coordinator = Coordinator(device.space, os.environ, device.reports.append)
     device.poll_until_idle()
-    reason = "status: not as effects.toml allows it"
+    reason = "status: not allowed by effects.toml"
     assert device.reports == [f"one: not run: {reason}"] * 2, "once by each process"
     (request,) = requests.iter_open_requests(device.space)
     assert find_rejection_reason(device.space.refresh_view(), request) == reason

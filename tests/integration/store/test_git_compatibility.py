@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 ANN = Agent(name="ann")
 needs_ssh_keygen = pytest.mark.skipif(
     shutil.which("ssh-keygen") is None,
-    reason="NOT TESTED: without ssh-keygen nobody else checks our signatures",
+    reason="NOT TESTED: verifying signatures independently needs ssh-keygen",
 )
 
 

@@ -553,4 +553,4 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
         if item["harm"] == "error"
     }
     assert error_reasons <= {"its comm", "its file"}, "candidates whose commits were not attached"
-    print(f"forged entries: {len(lines)}, commands that went on: {len(READ_COMMANDS)}")  # noqa: T201 - for `pytest -rP`
+    print(f"forged entries: {len(lines)}, commands that kept working: {len(READ_COMMANDS)}")  # noqa: T201 - for `pytest -rP`

@@ -298,7 +298,8 @@ def replay(fleet: Fleet, device: Device, rng: random.Random) -> str:
     chosen = rng.choice([*segments, *shown.values()] or [""])
     if chosen:
         _force_ref(hub, ref, chosen)
-    return f"({description} is replaced by {'an older segment' if chosen in segments else 'another log'})"
+    replacement = "an older segment" if chosen in segments else "another log"
+    return f"({description} is replaced by {replacement})"
 
 
 def _is_log(hub: Repo, oid: str | None) -> bool:

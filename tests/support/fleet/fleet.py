@@ -185,7 +185,7 @@ class Device:
             if head[0] and tips.get(oid or "") != head[0]:
                 details = f"remote{number} has {tips.get(oid or '', 0)} of {head[0]} entries"
                 raise InvariantError(
-                    "a sync that did not do it ends with 0", f"{self.name}: {details}"
+                    "an incomplete sync exits with 0", f"{self.name}: {details}"
                 )
 
 
@@ -250,7 +250,7 @@ class Fleet:
                 work(device)
             except WaggleError as error:
                 if error.code != "damaged" or not tries_left:
-                    law = f"it does not go on: {error.code}"
+                    law = f"it cannot continue: {error.code}"
                     raise InvariantError(law, f"{device.name}: {error}") from error
                 self.count["error: damaged"] += 1
             else:

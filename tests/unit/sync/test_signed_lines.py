@@ -144,7 +144,7 @@ def test_statements_of_different_heads_differ() -> None:
 @pytest.mark.parametrize(
     ("first", "lines", "reason"),
     [
-        (1, (), "holds 0 lines"),
+        (1, (), "has 0 lines"),
         (1, (b"{}",) * (SEGMENT_ENTRIES_MAX + 1), "lines; a message must have"),
         (1, (b"x" * (ENTRY_BYTES_MAX + 1),), "a line of more than"),
         (1, (b"x" * ENTRY_BYTES_MAX,) * (SEGMENT_BYTES_MAX // ENTRY_BYTES_MAX), "bytes; the limit"),
