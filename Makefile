@@ -38,16 +38,7 @@ format: .venv/installed ## Sort imports and format the code
 	$(BIN)/ruff format --quiet .
 
 generate: .venv/installed ## Regenerate registries, stubs, reference pages and tests/surface.txt
-	$(BIN)/python tools/catalogue.py
-	$(BIN)/python tools/offer.py > src/waggle/mcp/schema_cache.json
-	$(BIN)/python tools/methods.py > .methods.pyi && mv .methods.pyi src/waggle/api/methods.pyi
-	$(BIN)/python tools/shapes.py > .shapes.py && mv .shapes.py src/waggle/shapes.py
-	$(BIN)/python tools/package.py > .package.pyi && mv .package.pyi src/waggle/__init__.pyi
-	$(BIN)/ruff check --quiet --fix --select I src/waggle/__init__.pyi src/waggle/api/methods.pyi src/waggle/shapes.py
-	$(BIN)/ruff format --quiet src/waggle/__init__.pyi src/waggle/api/methods.pyi src/waggle/shapes.py src/waggle/*/registry.py
-	$(BIN)/python tools/reference.py > docs/reference/cli.md
-	$(BIN)/python tools/mcp_page.py > docs/reference/mcp.md
-	$(BIN)/python tools/surface.py
+	$(BIN)/python -m tools.generate
 
 soak: .venv/installed ## Run the randomized tests with thousands of examples
 	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST) tests/unit tests/property tests/e2e/repair \

@@ -1,9 +1,7 @@
 """Lists waggle's public interface, one promise per line.
 
 tests/surface.txt holds everything that was ever released, and only grows. The compatibility tests
-compare it with the code. To add a new feature to it, run:
-
-    python tools/surface.py
+compare it with the code. `make generate` adds new features to it.
 
 A missing line is a breaking change. Three forms are compared by meaning instead: a new `X needs Y`
 breaks callers of X, and so does a tighter `X at most N` or `X at least N`.
@@ -290,7 +288,7 @@ def load_saved_surface() -> set[str]:
     return {*FILE.read_text(encoding="utf-8").splitlines()} if FILE.exists() else set()
 
 
-def main() -> int:
+def update_saved_surface() -> int:
     """Add new lines to the saved surface, unless there are breaking changes."""
     before, current = load_saved_surface(), collect_surface()
     if changes := find_breaking_changes(before, current):
@@ -301,7 +299,3 @@ def main() -> int:
     FILE.write_text("".join(f"{line}\n" for line in sorted(before | current)), encoding="utf-8")
     sys.stdout.write(f"{len(current - before)} lines added to {FILE.name}\n")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

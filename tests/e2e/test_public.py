@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import ast
 import asyncio
 import builtins
-import importlib.util
 import json
 import os
 import re
@@ -17,7 +15,6 @@ from typing import Any
 
 import pytest
 from tests.support.race.workspace import TEST, Workspace
-from tools import catalogue
 
 import waggle
 from waggle.commands.race.demo import AGENTS
@@ -38,26 +35,6 @@ def test_all_lists_exactly_the_lazy_exports() -> None:
     assert sorted(waggle.__all__) == sorted(locations.keys() - vars(builtins).keys())
     for name in waggle.__all__:
         assert getattr(waggle, name) is not None
-
-
-def test_reference_is_up_to_date() -> None:
-    spec = importlib.util.spec_from_file_location("reference", ROOT / "tools" / "reference.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    written = (ROOT / "docs" / "reference" / "cli.md").read_text(encoding="utf-8")
-    assert module.reference() == written, "run `make generate`"
-
-
-def test_command_and_fold_registries_are_up_to_date() -> None:
-    source = ROOT / "src" / "waggle"
-    assert (
-        catalogue.generate_command_registry() == (source / "commands" / "registry.py").read_text()
-    ), "run `make generate`"
-    assert catalogue.generate_fold_registry() == (source / "state" / "registry.py").read_text(), (
-        "run `make generate`"
-    )
 
 
 def test_package_docstring_example_works(tmp_path: Path) -> None:
@@ -118,28 +95,6 @@ def test_python_api_errors_explain_the_mistake(tmp_path: Path) -> None:
         assert caught.value.code == "invalid"
         with pytest.raises(AttributeError, match="no operation 'task dance'"):
             space.task.dance()  # type: ignore[attr-defined]
-
-
-@pytest.mark.parametrize(
-    ("tool", "path"),
-    [("methods", "api/methods.pyi"), ("shapes", "shapes.py"), ("package", "__init__.pyi")],
-)
-def test_type_stubs_are_up_to_date(tool: str, path: str) -> None:
-    spec = importlib.util.spec_from_file_location(tool, ROOT / "tools" / f"{tool}.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    written = (ROOT / "src" / "waggle" / path).read_text(encoding="utf-8")
-    generated, committed = (  # The formatter reorders imports.
-        [
-            ast.dump(statement)
-            for statement in ast.parse(text).body
-            if not isinstance(statement, ast.ImportFrom)
-        ]
-        for text in (getattr(module, tool)(), written)
-    )
-    assert generated == committed, "run `make generate`"
 
 
 def test_cli_prints_its_version() -> None:

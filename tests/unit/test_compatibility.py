@@ -20,14 +20,14 @@ from waggle.mcp.dispatch import Dispatcher
 from waggle.state.registry import FOLDS
 from waggle.view.trust import DECISION_KINDS
 
-LEFT_OUT = Path(__file__).parent / "left_out.txt"
+ENTRY_DEFAULTS = Path(__file__).parents[1] / "entry_defaults.txt"
 """The kind, name and default of every entry field that has a default."""
 
 
 def test_released_interface_is_intact() -> None:
     before, current = surface.load_saved_surface(), surface.collect_surface()
     assert surface.find_breaking_changes(before, current) == []
-    assert sorted(current - before) == [], "something new is offered: run `make surface`"
+    assert sorted(current - before) == [], "the interface has grown: run `make generate`"
 
 
 def test_entry_field_defaults_never_change() -> None:
@@ -38,9 +38,9 @@ def test_entry_field_defaults_never_change() -> None:
         for field in msgspec.structs.fields(kind)
         if field.default is not msgspec.NODEFAULT
     }
-    before = set(LEFT_OUT.read_text(encoding="utf-8").splitlines())
+    before = set(ENTRY_DEFAULTS.read_text(encoding="utf-8").splitlines())
     assert before - current == set()
-    assert sorted(current - before) == [], f"new fields: add these lines to {LEFT_OUT.name}"
+    assert sorted(current - before) == [], f"new fields: add these lines to {ENTRY_DEFAULTS.name}"
 
 
 CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
@@ -55,12 +55,15 @@ CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
             [],
         ),
         (CALL | {"task buy", "task buy needs --price"}, []),
-        (CALL | {"task add needs --size"}, ["needed now: task add needs --size"]),
-        (CALL - {"task add without --priority"}, ["gone: task add without --priority"]),
-        (CALL | {"task add --priority at most 9"}, ["closer: task add --priority at most 9"]),
+        (CALL | {"task add needs --size"}, ["now required: task add needs --size"]),
+        (CALL - {"task add without --priority"}, ["removed: task add without --priority"]),
+        (
+            CALL | {"task add --priority at most 9"},
+            ["tighter bound: task add --priority at most 9"],
+        ),
         (
             CALL | {"task add --priority choice 5"},
-            ["fewer words: task add --priority choice 5"],
+            ["now restricted: task add --priority choice 5"],
         ),
     ],
 )
@@ -75,7 +78,7 @@ def test_bounds_may_only_widen() -> None:
     assert surface.find_breaking_changes(widened, {"wait", "wait at most 60"}) == []
     assert surface.find_breaking_changes(widened, {"wait"}) == []
     assert surface.find_breaking_changes(widened, {"wait", "wait at most 10"}) == [
-        "closer: wait at most 10"
+        "tighter bound: wait at most 10"
     ]
 
 
@@ -129,12 +132,12 @@ def test_unlisted_options_and_tools_still_work(
     space: waggle.Space, capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert run_cli(capfd, "race", "--isolate", "clone", "--list-agents").status == 0
-    call = Context(cwd=os.getcwd(), environ=os.environ, runtime=system.create_runtime())
-    calls = Dispatcher(call)
+    context = Context(cwd=os.getcwd(), environ=os.environ, runtime=system.create_runtime())
+    dispatcher = Dispatcher(context)
     try:
-        answer = calls.call_tool("fact_conflicts", {"limit": 3}, None)
+        answer = dispatcher.call_tool("fact_conflicts", {"limit": 3}, None)
     finally:
-        calls.close()
+        dispatcher.close()
     assert answer.fields["total"] == 0 == space.fact.conflicts().total
 
 

@@ -1,6 +1,6 @@
 """Commands as Python methods: `space.vote("8c1d22aa", up=True)`, `space.task.take()`.
 
-The methods come from the command registry. Editors read methods.pyi, which tools/methods.py
+The methods come from the command registry. Editors read methods.pyi, which `make generate`
 generates from the same signatures.
 """
 

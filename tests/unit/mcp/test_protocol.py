@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import sys
 from collections import deque
 from collections.abc import Callable, Mapping
-from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
 
@@ -18,10 +16,9 @@ from tests.support.mcp.local_server import LocalServer
 from tests.support.mcp.pipe_client import PipeClient
 from tests.support.race.workspace import WAIT_TIMEOUT_S, Workspace
 
-from waggle.mcp.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session, load_schema_cache
+from waggle.mcp.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session
 from waggle.mcp.stdio import is_plain_invocation
 
-ROOT = Path(__file__).resolve().parents[3]
 CLIENT = {"name": "c", "version": "1"}
 ENVELOPE = {
     "io.modelcontextprotocol/protocolVersion": NEWEST_VERSION,
@@ -65,15 +62,6 @@ class FakeClient:
 
     def receive(self) -> Any:  # noqa: ANN401 - any JSON value
         return self.sent.get(timeout=WAIT_TIMEOUT_S)
-
-
-def test_schema_cache_is_up_to_date() -> None:
-    spec = importlib.util.spec_from_file_location("offer", ROOT / "tools" / "offer.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    assert json.loads(module.offer()) == load_schema_cache(), "run `make docs`"
 
 
 @pytest.mark.parametrize("version", HANDSHAKE_VERSIONS)

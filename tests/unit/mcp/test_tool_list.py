@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -24,7 +22,6 @@ from waggle.mcp.protocol import load_schema_cache
 from waggle.mcp.tools import RESOURCES, TOOLS_MAX, TOOLS_TOKENS_MAX, Resource, load_all_tools
 
 TOOLS = load_all_tools()
-ROOT = Path(__file__).resolve().parents[3]
 
 
 def get_name(tool: Tool | Resource) -> str:
@@ -91,16 +88,6 @@ def test_fixed_and_hidden_fields_exist(item: Tool | Resource) -> None:
 def test_python_pattern_is_converted_to_ecma() -> None:
     assert to_ecma_pattern(r"\A[0-9a-f]{4,64}\Z") == "^[0-9a-f]{4,64}$"
     assert not is_ecma(r"x\Z")
-
-
-def test_mcp_reference_is_up_to_date() -> None:
-    spec = importlib.util.spec_from_file_location("mcp_page", ROOT / "tools" / "mcp_page.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    written = (ROOT / "docs" / "reference" / "mcp.md").read_text(encoding="utf-8")
-    assert module.page() == written, "run `make generate`"
 
 
 def iter_patterns(schema: object) -> Iterator[str]:

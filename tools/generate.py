@@ -1,0 +1,62 @@
+"""Rewrites every file that is derived from the code. `make generate` runs this.
+
+python -m tools.generate
+"""
+
+from __future__ import annotations
+
+import pkgutil
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+GENERATORS = {
+    "src/waggle/commands/registry.py": "registries:generate_command_registry",
+    "src/waggle/state/registry.py": "registries:generate_fold_registry",
+    "src/waggle/shapes.py": "shapes_module:generate_shapes_module",
+    "src/waggle/mcp/schema_cache.json": "mcp_schema:generate_schema_cache",
+    "src/waggle/api/methods.pyi": "methods_stub:generate_methods_stub",
+    "src/waggle/__init__.pyi": "package_stub:generate_package_stub",
+    "docs/reference/cli.md": "cli_reference:generate_cli_reference",
+    "docs/reference/errors.md": "error_reference:generate_error_reference",
+    "docs/reference/mcp.md": "mcp_reference:generate_mcp_reference",
+}
+"""The function in tools/generators that returns each file.
+
+Generators are imported only when their turn comes, because most need up-to-date registries.
+"""
+
+
+def generate_text(path: str) -> str:
+    """Return what the generated file at `path`, relative to the repository, should contain."""
+    text: str = pkgutil.resolve_name(f"tools.generators.{GENERATORS[path]}")()
+    if path.endswith((".py", ".pyi")):
+        text = _run_ruff(text, path, "check", "--fix", "--select", "I")
+        text = _run_ruff(text, path, "format")
+    return text
+
+
+def _run_ruff(source: str, path: str, *arguments: str) -> str:
+    command = [sys.executable, "-m", "ruff", *arguments, "--quiet", "--stdin-filename", path]
+    return subprocess.check_output(command, input=source, encoding="utf-8", cwd=ROOT)
+
+
+def main() -> int:
+    """Write the files that changed, add new lines to the surface, and return the exit status."""
+    for path in GENERATORS:
+        file, text = ROOT / path, generate_text(path)
+        if file.exists() and file.read_text(encoding="utf-8") == text:
+            continue
+        file.write_text(text, encoding="utf-8")
+        sys.stdout.write(f"wrote {path}\n")
+        if file.name == "registry.py":  # This process may have imported the old one.
+            sys.stdout.flush()
+            return subprocess.call([sys.executable, "-m", "tools.generate"], cwd=ROOT)
+    from tools.surface import update_saved_surface
+
+    return update_saved_surface()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,12 @@
+"""Generators for the files that are derived from the code; tools/generate.py runs them.
+
+registries       the command registry and the fold registry
+mcp_schema       the cached tool list of the MCP server
+methods_stub     the type stub of the Python API's methods
+shapes_module    `waggle.shapes`
+package_stub     the type stub of the `waggle` package
+cli_reference    docs/reference/cli.md
+error_reference  docs/reference/errors.md
+mcp_reference    docs/reference/mcp.md
+markdown         tables for those pages
+"""

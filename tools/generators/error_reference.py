@@ -1,0 +1,71 @@
+"""Generates the reference of error codes and exit statuses from waggle/errors.py."""
+
+from __future__ import annotations
+
+import json
+
+from tools.generators.markdown import format_table
+
+from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS, WaggleError
+
+_PAGE = """\
+# Errors and exit statuses
+
+Written by `make generate` from `src/waggle/errors.py`; do not edit.
+
+Every error has a stable code, says whether the command took effect, and gives a safe next step.
+Programs should use the code, because the wording of a message may change. `waggle help exit-codes`
+prints a short form of this page.
+
+## Error format
+
+On the command line, the message and the next step go to standard error. With `--json`, the error
+is one object on standard output:
+
+```json
+{example}
+```
+
+| Field | Meaning |
+| --- | --- |
+| `code` | One of the [error codes](#error-codes). |
+| `message` | What went wrong. |
+| `happened` | Whether the command took effect: `no`, `maybe` or `yes`. |
+| `fault` | The cause: `caller`, `environment` or `waggle`. |
+| `next` | A next step, which is never a destructive command. |
+
+If `happened` is `maybe`, a write that was given a `--key` is safe to repeat with the same key.
+[MCP tools](mcp.md#errors) return the same fields, and the [Python API](python.md) raises a subclass
+of `waggle.WaggleError` for each code.
+
+## Error codes
+
+{errors}
+
+## Other exit statuses
+
+These exit statuses do not indicate an error. The command ran and printed its result.
+
+{outcomes}
+
+[`waggle once`](cli.md#waggle-once) and [`waggle lock`](cli.md#waggle-lock) also pass on the exit
+status of the command that they run.
+"""
+
+
+def generate_error_reference() -> str:
+    """Return docs/reference/errors.md."""
+    example = WaggleError("not_found", "…", "…")
+    errors = [
+        (f"`{code}`", kind.status, kind.happened, kind.fault, kind.meaning)
+        for code, kind in sorted(ERROR_KINDS.items(), key=lambda item: item[1].status)
+    ]
+    outcomes = [
+        (status, f"{meaning.capitalize()}.")
+        for status, meaning in {0: "success", **OUTCOME_DESCRIPTIONS}.items()
+    ]
+    return _PAGE.format(
+        example=json.dumps({"ok": False, "error": example.to_dict()}, ensure_ascii=False),
+        errors=format_table(("Code", "Exit status", "Took effect", "Cause", "Meaning"), errors),
+        outcomes=format_table(("Exit status", "Meaning"), outcomes),
+    )
