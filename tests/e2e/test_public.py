@@ -20,6 +20,8 @@ import waggle
 from waggle.commands.race.demo import AGENTS
 
 ROOT = Path(__file__).resolve().parents[2]
+AMPLE_TIME = ("--seconds", "3600")
+"""Limits the demo's agents only by their number of tries, however busy the machine is."""
 
 
 @pytest.fixture
@@ -109,7 +111,7 @@ def test_cli_prints_its_version() -> None:
 def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_path: Path) -> None:
     command = Path(sys.executable).parent / "waggle"
     process = subprocess.run(
-        [str(command), "demo", "--json", "--folder", str(tmp_path / "demo")],
+        [str(command), "demo", *AMPLE_TIME, "--json", "--folder", str(tmp_path / "demo")],
         capture_output=True,
         text=True,
         check=False,
@@ -143,7 +145,7 @@ def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_pat
 def test_piped_demo_prints_phases_and_a_ranking_instead_of_every_event(tmp_path: Path) -> None:
     command = Path(sys.executable).parent / "waggle"
     process = subprocess.run(
-        [str(command), "demo", "--folder", str(tmp_path / "demo")],
+        [str(command), "demo", *AMPLE_TIME, "--folder", str(tmp_path / "demo")],
         capture_output=True,
         text=True,
         check=False,
