@@ -95,9 +95,9 @@ def _dispatch(arguments: Sequence[str]) -> int:
 
         if stdio.is_plain_invocation(arguments[1:]):
             stdio.start_stdio_client()  # answers the client while the remaining modules load
-    from waggle.cli import main as full_cli
+    import waggle.cli.main
 
-    return full_cli.main(arguments)
+    return waggle.cli.main.main(arguments)
 
 
 if __name__ == "__main__":

@@ -16,8 +16,7 @@ from msgspec import Struct
 from tests.conftest import World
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount, list_admitted_ids
-from tests.support.properties.worlds import SPACE, Log, decode_entries
-from tests.support.properties.worlds import World as Tale
+from tests.support.properties.worlds import SPACE, EntryGenerator, Log, decode_entries
 
 from waggle.log.chain import make_initial_head, validate_lines
 from waggle.ranking.projection import RANKING_FOLD
@@ -44,7 +43,7 @@ class Scenario(Struct, frozen=True):
 
 def generate_scenario(seed: int) -> Scenario:
     random = Random(seed)
-    generator = Tale(random, decisions=random.choice((3, 9)))
+    generator = EntryGenerator(random, decisions=random.choice((3, 9)))
     for _ in range(random.randrange(20, 60)):
         generator.step()
         log = random.choice(generator.logs)

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.support.properties.worlds import GENERATORS, World
+from tests.support.properties.worlds import GENERATORS, EntryGenerator
 
 from waggle.errors import WaggleError
 from waggle.log import entry, line
@@ -32,7 +32,7 @@ def test_both_encoders_give_the_same_bytes(value: object) -> None:
 @pytest.mark.parametrize("kind", GENERATORS)
 def test_both_encoders_give_the_same_lines(kind: type[Body]) -> None:
     for seed in range(20):
-        world = World(Random(seed))
+        world = EntryGenerator(Random(seed))
         world.tasks.append("ab" * 32)
         fields = msgspec.to_builtins(GENERATORS[kind](world))
         who = {"name": "ann", "model": "\u00e9\u2028\x7f\\"}

@@ -25,7 +25,8 @@ from waggle.view.view import Fold, View
 ENTRIES = 6
 SEEDS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 """The number of worlds per fold."""
-INDEXED_TERMS_SQL = """SELECT v.term, v.col, v.offset, f.id, r.subject, r.attribute FROM temp.words v
+INDEXED_TERMS_SQL = """SELECT v.term, v.col, v.offset, f.id, r.subject, r.attribute
+  FROM temp.words v
   JOIN fact f ON f.n = v.doc JOIN fact_register r ON r.n = f.register ORDER BY 1, 2, 3, 4, 5, 6"""
 
 

@@ -98,7 +98,7 @@ class FactMachine(RuleBasedStateMachine):
         """Return the oracle for the entries that `replica` has."""
         return FactOracle(replica.received.values())
 
-    # --- --- actions -------------------------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     @rule(
         which=REPLICA_INDEXES,
@@ -148,7 +148,7 @@ class FactMachine(RuleBasedStateMachine):
             )
         assert replica.view.compute_digest() == before
 
-    # --- --- reads ---------------------------------------------------------------------------------------
+    # --- reads ------------------------------------------------------------------------------------
 
     @rule(which=REPLICA_INDEXES, words=QUERIES)
     def search_facts(self, which: int, words: str) -> None:

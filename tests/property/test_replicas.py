@@ -8,8 +8,7 @@ import pytest
 from tests.conftest import Forger, World
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount
-from tests.support.properties.worlds import AGENTS, START_MS, Log, generate_world
-from tests.support.properties.worlds import World as Tale
+from tests.support.properties.worlds import AGENTS, START_MS, EntryGenerator, Log, generate_world
 
 from waggle.errors import WaggleError
 from waggle.ranking.ballot import read_ballot
@@ -48,7 +47,7 @@ def test_any_arrival_order_gives_the_same_view(seed: int, world: World) -> None:
 
 def _make_twice_copied_logs() -> tuple[Log, Log, Log, str]:
     """Return a log and two copies that re-appended its entries, each voting on its own copy."""
-    generator = Tale(Random(0))
+    generator = EntryGenerator(Random(0))
     original, left, right = generator.logs
     task = generator.write(original, AGENTS[0], TaskAdd(title="t"))
     proposed = Candidate(task=task, result="ab" * 16)
@@ -82,7 +81,7 @@ def test_a_store_copied_twice_is_one_candidate_and_two_voters(seed: int, world: 
 
 
 def test_entries_from_the_future_are_admitted_once_their_time_comes(world: World) -> None:
-    generator = Tale(Random(0), replicas=2)
+    generator = EntryGenerator(Random(0), replicas=2)
     ahead, honest = generator.logs
     task = generator.write(honest, AGENTS[0], TaskAdd(title="t"))
     candidate = generator.write(honest, AGENTS[0], Candidate(task=task, result="ab" * 16))
@@ -101,7 +100,7 @@ def test_entries_from_the_future_are_admitted_once_their_time_comes(world: World
 
 @pytest.mark.parametrize("first", [0, 1])
 def test_forked_log_is_admitted_up_to_the_fork(first: int, world: World) -> None:
-    generator = Tale(Random(0), replicas=1)
+    generator = EntryGenerator(Random(0), replicas=1)
     (log,) = generator.logs
     task = generator.write(log, AGENTS[0], TaskAdd(title="t"))
     candidate = generator.write(log, AGENTS[0], Candidate(task=task, result="ab" * 16))

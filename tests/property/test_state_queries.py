@@ -85,7 +85,7 @@ def test_claims_are_found_by_task_writer_and_id(
             assert (item.task, item.by, item.at) == (body.task, entry.writer, entry.at)
             assert item.taken_over == ((body.task, entry.id) in over)
             assert item.ends_ms == kept.get(entry.id, item.ends_ms)
-        with pytest.raises(WaggleError, match="does not count"):
+        with pytest.raises(WaggleError, match="is not accepted"):
             claims.find_claim(view.db, UNKNOWN_ID)
 
 

@@ -16,8 +16,8 @@ from tests.support.state.task_oracle import TaskOracle, get_field_value
 
 from waggle.log.entry import Agent, Body, Entry
 from waggle.state import claims, cycles, task_lists, tasks
-from waggle.state import fields as fields_
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.state.fields import find_edits_surviving_removal
 from waggle.state.registry import FOLDS
 from waggle.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
 from waggle.utils.clock import make_timestamp
@@ -69,7 +69,7 @@ class TaskMachine(RuleBasedStateMachine):
         for replica in self.replicas:
             replica.close()
 
-    # --- acting ----------------------------------------------------------------------------
+    # --- acting -----------------------------------------------------------------------------------
 
     @initialize(seed=SEEDS)
     def seed_random(self, seed: int) -> None:
@@ -109,7 +109,7 @@ class TaskMachine(RuleBasedStateMachine):
     def select_superseded(
         self, task: str, names: tuple[str, ...], *, everything: bool
     ) -> tuple[str, ...]:
-        """Return the writes to supersede: the author's own and the original, or all current ones."""
+        """Return the writes to supersede: the author's and the original, or all current ones."""
         writer = f"{self.current.name}/{self.by.name}"
         fields = tasks.read_task_fields(self.current.view.db, task)
         heads = [head for name in names for head in fields[name].heads]  # type: ignore[index]
@@ -195,7 +195,7 @@ class TaskMachine(RuleBasedStateMachine):
         count = self.random.randrange(len(self.all_entries) + 1)
         self.current.receive(self.random.sample(self.all_entries, count))
 
-    # --- --- invariants ----------------------------------------------------------------------------------
+    # --- invariants -------------------------------------------------------------------------------
 
     @invariant()
     def every_replica_matches_oracle(self) -> None:
@@ -240,9 +240,7 @@ class TaskMachine(RuleBasedStateMachine):
         )
         assert frozenset(stored.body.labels) == model.get_current_value(task, "labels")
         assert (stored.visible, stored.state) == (model.is_visible(task), model.get_state(task))
-        assert (fields_.find_edits_surviving_removal(db, task, fields) == []) == (
-            not stored.visible
-        )
+        assert (find_edits_surviving_removal(db, task, fields) == []) == (not stored.visible)
         everybody = [item.name for item in self.replicas]
         assert tasks.is_removed(db, stored, everybody) == (not stored.visible)
         assert not tasks.is_removed(db, stored, [])

@@ -108,7 +108,9 @@ def test_disk_errors_are_not_reported_as_internal() -> None:
         OSError(errno.ENOSPC, "No space left on device", "/a/b"), "Report it."
     )
     assert full.code == "in_doubt"
-    expected_message = "disk operation failed for /a/b and may be incomplete: No space left on device"
+    expected_message = (
+        "disk operation failed for /a/b and may be incomplete: No space left on device"
+    )
     assert full.message == expected_message
     unnamed = wrap_unexpected_error(OSError(errno.ENOSPC, "No space left on device"), "Report it.")
     assert "None" not in unnamed.message

@@ -102,7 +102,7 @@ def redact_text(text: str, secrets: Iterable[str]) -> str:
 
 def format_command(argv: Sequence[str], secrets: Sequence[str]) -> str:
     """Return `argv` as a shell command line with its credentials redacted."""
-    words = []
+    quoted = []
     for index, argument in enumerate(argv):
         previous = argv[index - 1] if index else ""
         is_secret = (index >= 2 and argv[index - 2] == "--setenv") or re.fullmatch(
@@ -110,6 +110,6 @@ def format_command(argv: Sequence[str], secrets: Sequence[str]) -> str:
         )
         text = REDACTED if is_secret else redact_text(argument, secrets)
         is_long = len(text) > ARGUMENT_CHARS_MAX
-        words.append(shlex.quote(f"{text[:ARGUMENT_CHARS_MAX]}..." if is_long else text))
+        quoted.append(shlex.quote(f"{text[:ARGUMENT_CHARS_MAX]}..." if is_long else text))
     # The settings before `--git-dir` are the same for every git command, and would bury the rest.
-    return re.sub(r"^git (?:-c \S+ )+(?='?--git-dir=)", "git ", " ".join(words))
+    return re.sub(r"^git (?:-c \S+ )+(?='?--git-dir=)", "git ", " ".join(quoted))

@@ -52,7 +52,7 @@ class FileState(Struct, frozen=True):
 
 
 class ReplacedFile(Struct, frozen=True):
-    """A file that was swapped out for a newer version. A process that has it open may still write."""
+    """A file that a newer version replaced. A process that has it open may still write to it."""
 
     name: str
     path: str
@@ -183,11 +183,8 @@ class VersionStore:
         return list(after[expired_count:])
 
     def _delete_versions(self, path: str, limit_clause: str, count: int) -> None:
-        query = (
-            "DELETE FROM held WHERE n IN (SELECT n FROM held WHERE path=? ORDER BY n "
-            f"{limit_clause})"
-        )  # noqa: S608 - the clause is a constant
-        self.db.execute(query, (path, count))
+        selection = f"SELECT n FROM held WHERE path=? ORDER BY n {limit_clause}"  # noqa: S608 - a constant clause
+        self.db.execute(f"DELETE FROM held WHERE n IN ({selection})", (path, count))  # noqa: S608
 
     def add_reading(self, path: str, reading: Reading) -> None:
         """Store a text that was read from disk until it is saved to the log."""

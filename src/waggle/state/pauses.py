@@ -1,4 +1,4 @@
-"""Whether work is paused on all devices: an operator's signed decision, which syncs with the logs."""
+"""Whether work is paused on all devices: an operator's signed decision in the log."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ class Replica(Struct, frozen=True, kw_only=True):
 
 
 def list_replicas(space: LocalSpace) -> list[Replica]:
-    """Return the replicas that have a log here or are named by a trust decision or setting, by id."""
+    """Return, by id, the replicas that have a log here or that a decision or setting names."""
     db = space.refresh_view()
     decisions = trust.load_decisions(db)
     scans = trust.load_scans(db)

@@ -215,7 +215,7 @@ def is_removed(db: sqlite3.Connection, task: Task, trusted: Iterable[str]) -> bo
 
 
 def list_tasks_by_id(db: sqlite3.Connection, ids: Iterable[str]) -> list[Task]:
-    """Return the tasks with these full ids, in order, including removed ones and skipping unknown."""
+    """Return the tasks with these full ids, in order, even if removed. Skip unknown ids."""
     query = f"SELECT {COLUMNS} FROM task WHERE id=?"
     rows = (db.execute(query, (task_id,)).fetchone() for task_id in ids)
     return [row_to_task(db, row) for row in rows if row is not None]

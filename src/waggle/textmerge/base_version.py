@@ -139,7 +139,7 @@ def _is_truncated(last_text: str, text: str) -> bool:
 
 
 def _find_nearest_version(history: Sequence[FileVersion], text: str) -> FileVersion | None:
-    """Return the version with the fewest changed lines. Ties go to an equal one, then the latest."""
+    """Return the version with the fewest changed lines. Ties go to an equal, then the latest."""
     target = FileVersion(0, text)
     rows = [
         (len(version.line_keys ^ target.line_keys), version.text != text, -index, version)

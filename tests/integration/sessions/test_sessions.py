@@ -17,10 +17,10 @@ from hypothesis import strategies as st
 from tests.conftest import World, git
 from tests.support.sessions.checker import Record, find_violations
 
-from waggle import space as waiting
 from waggle.errors import WaggleError
 from waggle.log.session_token import decode_token, encode_token, merge_vectors
 from waggle.space import LocalSpace
+from waggle.sync import session_wait
 
 REPLICAS = st.integers(0, 2**128 - 1).map(lambda number: f"{number:032x}")
 POSITIONS = st.tuples(st.integers(1, 2**40), st.integers(0, 2**32 - 1).map(lambda n: f"{n:08x}"))
@@ -67,7 +67,7 @@ class FakeSleepClock:
         self.now = 0.0
 
     def wait(self, space: LocalSpace, token: str, seconds: float) -> None:
-        waiting.wait_for_token(space, token, seconds, lambda: self.now, self.sleep)
+        session_wait.wait_for_token(space, token, seconds, lambda: self.now, self.sleep)
 
     def sleep(self, seconds: float) -> None:
         self.now += seconds
@@ -76,16 +76,16 @@ class FakeSleepClock:
 def test_store_has_its_own_writes_immediately(world: World) -> None:
     first = world.open_space()
     world.add_task(first)
-    FakeSleepClock().wait(first, waiting.get_write_token(first), 0)
-    assert decode_token(waiting.get_view_token(first)) == decode_token(
-        waiting.get_write_token(first)
+    FakeSleepClock().wait(first, session_wait.get_write_token(first), 0)
+    assert decode_token(session_wait.get_view_token(first)) == decode_token(
+        session_wait.get_write_token(first)
     )
 
 
 def test_other_store_waits_until_the_timeout_and_reports_what_is_missing(world: World) -> None:
     first, second = world.open_space("one"), world.open_space("two")
     world.add_task(first)
-    token, clock = waiting.get_write_token(first), FakeSleepClock()
+    token, clock = session_wait.get_write_token(first), FakeSleepClock()
     with pytest.raises(WaggleError, match=first.replica[:12]) as caught:
         clock.wait(second, token, 5)
     assert caught.value.code == "behind"
@@ -103,7 +103,7 @@ def test_arriving_entries_end_the_wait(world: World) -> None:
     def sleep(_seconds: float) -> None:
         world.fetch_logs(second, first)
 
-    waiting.wait_for_token(second, waiting.get_write_token(first), 60, lambda: 0.0, sleep)
+    session_wait.wait_for_token(second, session_wait.get_write_token(first), 60, lambda: 0.0, sleep)
 
 
 def test_token_from_a_different_history_is_never_satisfied(world: World) -> None:

@@ -19,7 +19,7 @@ from waggle.state.registry import FOLDS
 from waggle.system import create_runtime
 
 __all__ = ["clones"]
-SCRIPT = Path(__file__).parent / "writer.py"
+SCRIPT = Path(__file__).parents[2] / "support" / "shared_files" / "writer.py"
 
 
 def wait_until_equal(files: Sequence[Path], lines: Collection[str]) -> Collection[str]:

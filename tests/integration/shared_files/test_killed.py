@@ -12,7 +12,7 @@ from waggle.shared_files.merged_text import read_blob_text
 from waggle.shared_files.synchronizer import PHASES
 from waggle.state.file_saves import list_file_saves
 
-SCRIPT = Path(__file__).parent / "killed.py"
+SCRIPT = Path(__file__).parents[2] / "support" / "shared_files" / "killed.py"
 
 
 @pytest.mark.parametrize("phase", PHASES)

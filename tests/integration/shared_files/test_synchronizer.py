@@ -86,7 +86,10 @@ def test_stale_copy_deletes_nothing(device_a: SharingDevice) -> None:
     device_a.advance()
     assert device_a.read() == "- a\n- b\n- c\n"
     assert device_a.list_notices() == [
-        "2 lines brought back after an old copy was written. Really gone? Delete them again."
+        (
+            "2 lines restored after an outdated copy was written. If you meant to delete them, "
+            "delete them again."
+        )
     ]
 
 

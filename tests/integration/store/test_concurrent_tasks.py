@@ -31,7 +31,7 @@ from waggle.state.task_entries import FIELDS, KINDS, TaskAdd, TaskEdit
 from waggle.sync.git_sync import GitSync
 
 PROCESSES, OPERATIONS = 20, 20
-WORKER = Path(__file__).parent / "task_worker.py"
+WORKER = Path(__file__).parents[2] / "support" / "state" / "task_worker.py"
 KIND_OF = {"add": "task.add", "edit": "task.edit", "done": "task.edit", "remove": "task.remove"}
 
 
@@ -141,7 +141,7 @@ def test_no_edit_is_lost_and_all_replicas_agree(clones: Clones, tally: Counter[s
     clones.sync()
     spaces = [many] * PROCESSES + [left, right]
     jobs = [
-        Job(folder=str(job_space.repository.work_tree), name=f"agent {n}", seed=n,
+        Job(directory=str(job_space.repository.work_tree), name=f"agent {n}", seed=n,
             operations=OPERATIONS)
         for n, job_space in enumerate(spaces)
     ]  # fmt: skip

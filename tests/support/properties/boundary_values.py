@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 from msgspec import inspect
-from tests.support.properties.worlds import GENERATORS, World
+from tests.support.properties.worlds import GENERATORS, EntryGenerator
 
 from waggle.log.entry import Body
 
@@ -40,7 +40,7 @@ def generate_boundary_values(info: inspect.Type) -> Iterator[object]:
 
 
 def generate_mutated_entries(
-    world: World, others: float = 0
+    world: EntryGenerator, others: float = 0
 ) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield (kind, fields) for valid entries with one field replaced by an unusual value.
 

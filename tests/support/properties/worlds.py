@@ -19,8 +19,7 @@ from tests.support.properties import fact_entries, task_entries
 
 from waggle.log.chain import make_initial_head, validate_lines
 from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
-from waggle.log.line import encode_body as encode
-from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import format_public_key, sign_message
 from waggle.ranking.candidates import Brought, Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
@@ -84,7 +83,7 @@ class Log:
     def append(self, at: int, encoded: bytes) -> str:
         """Append a line and return its id."""
         self.at = max(self.at + 1, at)
-        self.lines.append(put_clock(self.at, encoded))
+        self.lines.append(prepend_timestamp(self.at, encoded))
         links, refusal = validate_lines(make_initial_head(SPACE, self.replica), self.lines[:])
         assert refusal is None
         self.ids.append(links[-1].id)
@@ -98,7 +97,7 @@ class Log:
         return twin
 
 
-class World:
+class EntryGenerator:
     """Growing logs, with the ids that later entries can refer to."""
 
     def __init__(self, random: Random, replicas: int = 3, *, decisions: int = 0) -> None:
@@ -142,7 +141,7 @@ class World:
 
     def write(self, log: Log, by: Agent, value: Body, was: str | None = None) -> str:
         """Append a body to a log."""
-        encoded = encode(value.KIND, by.fields(), msgspec.to_builtins(value), was=was)
+        encoded = encode_body(value.KIND, by.fields(), msgspec.to_builtins(value), was=was)
         entry = log.append(self.now_ms << 16, encoded)
         if isinstance(value, TaskAdd):
             self.tasks.append(entry)
@@ -170,14 +169,14 @@ class World:
                 ("check.record", {"candidate": self.candidate()}),
             )
         )
-        log.append(self.now_ms << 16, encode(kind, AGENTS[0].fields(), fields))
+        log.append(self.now_ms << 16, encode_body(kind, AGENTS[0].fields(), fields))
 
 
 COMMITS = ("ab" * 20, "cd" * 20)
 VERDICTS = (Verdict(kind="verified"), Verdict(kind="needs_review"), Verdict(kind="failed"))
 
 
-def _candidate(world: World) -> Candidate:
+def _candidate(world: EntryGenerator) -> Candidate:
     task = world.task()
     own = world.candidates_by_writer.get(f"{world.log.replica}/{world.by.name}", [])
     commit = world.random.choice((None, *COMMITS))
@@ -201,7 +200,7 @@ def _candidate(world: World) -> Candidate:
     )
 
 
-def _vote(world: World) -> Vote:
+def _vote(world: EntryGenerator) -> Vote:
     score = world.random.choice((0, 0, 30, 50, 51, 100, 100))
     raced = world.random.random() < 0.5
     return Vote(
@@ -209,11 +208,11 @@ def _vote(world: World) -> Vote:
     )
 
 
-def _verdict(world: World) -> VerdictRecord:
+def _verdict(world: EntryGenerator) -> VerdictRecord:
     return VerdictRecord(candidate=world.candidate(), verdict=world.random.choice(VERDICTS))
 
 
-def _check(world: World) -> Check:
+def _check(world: EntryGenerator) -> Check:
     return Check(
         candidate=world.candidate(),
         command=world.random.choice(("make test", "lint")),
@@ -228,19 +227,19 @@ def _check(world: World) -> Check:
     )
 
 
-def _ruling(world: World) -> Ruling:
+def _ruling(world: EntryGenerator) -> Ruling:
     task = world.task()
     candidate = world.random.choice((None, world.candidate(task), world.candidate()))
     return _sign_statement(world, Ruling(task=task, candidate=candidate, **_UNSIGNED))
 
 
-def _rejection(world: World) -> Rejection:
+def _rejection(world: EntryGenerator) -> Rejection:
     task = world.task()
     candidate = world.random.choice((world.candidate(task), world.candidate(task), UNKNOWN_ID))
     return _sign_statement(world, Rejection(task=task, candidate=candidate, **_UNSIGNED))
 
 
-def _pause(world: World) -> WorkPause:
+def _pause(world: EntryGenerator) -> WorkPause:
     choice = world.random.choice
     return _sign_statement(
         world, WorkPause(over=choice((True, False)), reason=choice(("", "red")), **_UNSIGNED)
@@ -251,7 +250,7 @@ _UNSIGNED: Mapping[str, Any] = {"made": 0, "operator": "", "signature": ""}
 StatementT = TypeVar("StatementT", Ruling, Rejection, WorkPause)
 
 
-def _sign_statement(world: World, statement: StatementT) -> StatementT:
+def _sign_statement(world: EntryGenerator, statement: StatementT) -> StatementT:
     """Sign an operator's statement, usually correctly."""
     number = world.random.choice((10, 10, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms, world.now_ms + 5))
@@ -274,12 +273,12 @@ def _sign_statement(world: World, statement: StatementT) -> StatementT:
 CALLS = ("python fares#split(10, 3)", "python fares#split(9, 2)")
 
 
-def _value(world: World) -> Value:
+def _value(world: EntryGenerator) -> Value:
     call, value = world.random.choice(CALLS), world.random.choice(("[4, 3, 3]", "[3, 3, 4]"))
     return Value(candidate=world.candidate(), call=call, value=value)
 
 
-def _answer(world: World) -> Answer:
+def _answer(world: EntryGenerator) -> Answer:
     number = world.random.choice((None, 10, 10, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms))
     world.made_ms = made
@@ -304,7 +303,9 @@ def _answer(world: World) -> Answer:
     return signed
 
 
-def _trust_decision(world: World, make: Callable[[dict[str, Any]], TrustDecision]) -> TrustDecision:
+def _trust_decision(
+    world: EntryGenerator, make: Callable[[dict[str, Any]], TrustDecision]
+) -> TrustDecision:
     """Return a trust decision, usually a valid one. `make` adds the fields of its kind."""
     number = world.random.choice((10, 10, 10, 11, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms, world.made_ms))
@@ -330,22 +331,22 @@ def _trust_decision(world: World, make: Callable[[dict[str, Any]], TrustDecision
     return decision
 
 
-def _trust(world: World) -> TrustDecision:
+def _trust(world: EntryGenerator) -> TrustDecision:
     return _trust_decision(world, lambda fields: Trust(**fields))
 
 
-def _distrust(world: World) -> TrustDecision:
+def _distrust(world: EntryGenerator) -> TrustDecision:
     last = world.random.choice((0, world.random.randrange(30), 2**53))
     return _trust_decision(world, lambda fields: Distrust(last=last, **fields))
 
 
-def _accept_operator(world: World) -> TrustDecision:
+def _accept_operator(world: EntryGenerator) -> TrustDecision:
     """Accept an existing operator's key or an invalid one. test_admission.py covers the rest."""
     keys = (format_public_key(public(10)), format_public_key(public(11)), "nobody")
     return _trust_decision(world, lambda fields: Hear(signer=world.random.choice(keys), **fields))
 
 
-def _admit(world: World) -> TrustDecision:
+def _admit(world: EntryGenerator) -> TrustDecision:
     def make(fields: dict[str, Any]) -> TrustDecision:
         logs = [log for log in world.logs if log.replica == fields["replica"]]
         ids = [entry for log in logs for entry in (*log.ids, *log.ids[-3:] * 3)]
@@ -354,45 +355,45 @@ def _admit(world: World) -> TrustDecision:
     return _trust_decision(world, make)
 
 
-def _attached_commits(world: World) -> Brought:
+def _attached_commits(world: EntryGenerator) -> Brought:
     return Brought(commits=tuple(world.random.sample(COMMITS, k=1)))
 
 
-def _checkpoint(world: World) -> Checkpoint:
+def _checkpoint(world: EntryGenerator) -> Checkpoint:
     n = world.random.randrange(3)
     return Checkpoint(task=world.task(), run="run-1", commit="ab" * 20, n=n, size=n)
 
 
-def _plan(world: World) -> RunPlan:
+def _plan(world: EntryGenerator) -> RunPlan:
     slot = world.random.randrange(1, 3)
     on = world.random.choice((None, (), (world.candidate(),)))
     return RunPlan(task=world.task(), slot=slot, name="ann", command=f"agent {slot}", on=on)
 
 
-def _end(world: World) -> RunEnd:
+def _end(world: EntryGenerator) -> RunEnd:
     slot = world.random.randrange(1, 3)
     status: Any = world.random.choice(("done", "crashed"))
     cost = world.random.choice((None, 0, 7))
     return RunEnd(task=world.task(), slot=slot, status=status, tokens=3, cost_microusd=cost)
 
 
-def _answer_end(world: World) -> AskEnd:
+def _answer_end(world: EntryGenerator) -> AskEnd:
     task = world.random.choice((None, world.task()))
     name, cost = "judge" if task else "plan", world.random.choice((None, 20))
     return AskEnd(command="agent", name=name, task=task, tokens=5, cost_microusd=cost)
 
 
-def _run_question(world: World) -> RunQuestion:
+def _run_question(world: EntryGenerator) -> RunQuestion:
     text = world.random.choice(("EUR or USD?", "two\nlines"))
     return RunQuestion(task=world.task(), slot=world.random.randrange(1, 3), text=text)
 
 
-def _run_answer(world: World) -> RunAnswer:
+def _run_answer(world: EntryGenerator) -> RunAnswer:
     question = world.random.choice((world.task(), UNKNOWN_ID))
     return RunAnswer(question=question, text="EUR", slot=world.random.choice((None, 2)))
 
 
-def _remark(world: World) -> Remark:
+def _remark(world: EntryGenerator) -> Remark:
     task, choice = world.task(), world.random.choice
     path, line = choice(((None, None), ("calc.py", None), ("calc.py", 2)))
     return Remark(
@@ -409,46 +410,46 @@ TREES = ("aa" * 20, "bb" * 20, "cc" * 20)
 TESTS = ("11" * 16, "22" * 16)
 
 
-def _tree_claim(world: World) -> TreeClaim:
+def _tree_claim(world: EntryGenerator) -> TreeClaim:
     choice = world.random.choice
     return TreeClaim(tree=choice(TREES), tests=choice(TESTS), lease_s=choice((60, 900)))
 
 
-def _tree_check(world: World) -> TreeCheck:
+def _tree_check(world: EntryGenerator) -> TreeCheck:
     choice = world.random.choice
     return TreeCheck(tree=choice(TREES), tests=choice(TESTS), exit=choice((0, 0, 1)), ran=3)
 
 
-def _breaks(world: World) -> ResultBreaks:
+def _breaks(world: EntryGenerator) -> ResultBreaks:
     choice = world.random.choice
     return ResultBreaks(
         candidate=world.candidate(), without=choice(TREES), tree=choice(TREES), failing=("test_a",)
     )
 
 
-def _chosen(world: World) -> ResultChosen:
+def _chosen(world: EntryGenerator) -> ResultChosen:
     return ResultChosen(candidate=world.candidate())
 
 
-def _landed(world: World) -> ResultLanded:
+def _landed(world: EntryGenerator) -> ResultLanded:
     found = (world.candidate(), world.candidate())
     return ResultLanded(candidates=found, commit=world.random.choice(TREES))
 
 
-def _join(world: World) -> Join:
+def _join(world: EntryGenerator) -> Join:
     return Join(roles=world.random.choice(((), ("build", "deploy"))), lease=60)
 
 
-def _leave(world: World) -> Leave:
+def _leave(world: EntryGenerator) -> Leave:
     return Leave(reason=world.random.choice(("", "done\n")))
 
 
-def _request(world: World) -> EffectRequest:
+def _request(world: EntryGenerator) -> EffectRequest:
     values = ("version=1.4",) * world.random.randrange(2)
     return EffectRequest(offer="deploy", values=values, effect="deploy-1.4", within_s=60)
 
 
-def _approval(world: World) -> EffectApproval:
+def _approval(world: EntryGenerator) -> EffectApproval:
     ids = [entry for log in world.logs for entry in log.ids]
     return EffectApproval(
         request=world.random.choice([*ids, UNKNOWN_ID]),
@@ -459,13 +460,13 @@ def _approval(world: World) -> EffectApproval:
     )
 
 
-def _ended(world: World) -> EffectEnd:
+def _ended(world: EntryGenerator) -> EffectEnd:
     state: Any = world.random.choice(("done", "open", "in doubt"))
     run = world.random.choice(("0" * 16, "1" * 16))
     return EffectEnd(effect="deploy-1.4", run=run, state=state, ended_ms=world.random.randrange(9))
 
 
-def _file_save(world: World) -> FileSave:
+def _file_save(world: EntryGenerator) -> FileSave:
     choice = world.random.choice
     return FileSave(
         path=choice(("MEMORY.md", "notes/a.txt")),
@@ -474,13 +475,13 @@ def _file_save(world: World) -> FileSave:
     )
 
 
-def _file_offer(world: World) -> FileOffer:
+def _file_offer(world: EntryGenerator) -> FileOffer:
     save = _file_save(world)
     candidate = world.random.choice((world.candidate(world.task()), UNKNOWN_ID))
     return FileOffer(candidate=candidate, path=save.path, base=save.base, text=save.text)
 
 
-GENERATORS: Mapping[type[Body], Callable[[World], Body]] = {
+GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TaskAdd: task_entries.add,
     TaskBound: task_entries.bound,
     TaskEdit: task_entries.edit,
@@ -580,7 +581,7 @@ def generate_world(
     random: Random, steps: int, kinds: tuple[type[Body], ...] = ()
 ) -> GeneratedWorld:
     """Generate a world in `steps` steps, using only `kinds` if any are given."""
-    world = World(random)
+    world = EntryGenerator(random)
     world.kinds = kinds or world.kinds
     for _ in range(steps):
         world.step()

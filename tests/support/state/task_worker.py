@@ -15,8 +15,8 @@ from random import Random
 import msgspec
 
 from waggle import system
-from waggle.commands import operation as registry
 from waggle.commands.context import Context
+from waggle.commands.operation import load_command
 from waggle.commands.tasks.claims import Released, Taken
 from waggle.commands.tasks.edit import TaskAdded, TaskWritten
 from waggle.commands.tasks.listing import TaskRows
@@ -30,7 +30,7 @@ TITLES = ("name the bees", "name all bees", "count the bees", "feed the bees")
 class Job(msgspec.Struct, frozen=True, kw_only=True):
     """The agent's name and directory, and how many operations it performs."""
 
-    folder: str
+    directory: str
     name: str
     seed: int
     operations: int
@@ -46,10 +46,10 @@ class Worker:
     def __init__(self, job: Job) -> None:
         self.random = Random(job.seed)
         environ = {**os.environ, "WAGGLE_AGENT": job.name}
-        self.context = Context(cwd=job.folder, environ=environ, runtime=system.create_runtime())
+        self.context = Context(cwd=job.directory, environ=environ, runtime=system.create_runtime())
 
     def run_command(self, name: str, **fields: object) -> msgspec.Struct:
-        operation = registry.load_command(f"task {name}")
+        operation = load_command(f"task {name}")
         result: msgspec.Struct = operation.run(self.context, operation.request_type(**fields))
         return result
 

@@ -27,9 +27,9 @@ def list_rows(text: str) -> list[str]:
     return re.findall(r"^  ([a-z]+(?: [a-z]+)?)  ", text, re.MULTILINE)
 
 
-def complete(*words: str) -> list[str]:
+def complete(*arguments: str) -> list[str]:
     completer = ShellComplete(click_app.build_root_group(), {}, "waggle", "_WAGGLE_COMPLETE")
-    return [item.value for item in completer.get_completions([*words[:-1]], words[-1])]
+    return [item.value for item in completer.get_completions([*arguments[:-1]], arguments[-1])]
 
 
 def test_root_help_shows_twelve_commands_and_the_topics(capsys: Capture) -> None:

@@ -18,9 +18,9 @@ from waggle.cli import click_app
 from waggle.cli.click_app import CommandGroup
 from waggle.cli.fast_parser import parse_fast
 from waggle.cli.main import main
-from waggle.commands import operation as registry
 from waggle.commands import parameters
 from waggle.commands.context import Context
+from waggle.commands.operation import COMMAND_NAMES, NUMBER_MAX, encode_result, load_command
 
 CORE_COMMANDS = (
     "init", "race", "task add", "tasks", "publish", "vote", "check", "choose", "ruling", "show",
@@ -37,23 +37,23 @@ WRITES = (
 
 
 def test_core_commands_exist() -> None:
-    assert set(CORE_COMMANDS) <= set(registry.COMMAND_NAMES)
+    assert set(CORE_COMMANDS) <= set(COMMAND_NAMES)
 
 
 def test_every_write_takes_a_key_and_no_read_does() -> None:
-    for name in registry.COMMAND_NAMES:
+    for name in COMMAND_NAMES:
         flags = {
             flag
-            for item in click_app.build_click_parameters(registry.load_command(name))
+            for item in click_app.build_click_parameters(load_command(name))
             for flag in item.opts
         }
         assert "--json" in flags, name
         assert ("--key" in flags) == (name in WRITES), name
 
 
-@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_command_is_documented(name: str) -> None:
-    operation = registry.load_command(name)
+    operation = load_command(name)
     assert operation.name == name
     assert operation.description.endswith(".")
     assert operation.example.startswith(f"waggle {name}")
@@ -65,16 +65,16 @@ def test_command_is_documented(name: str) -> None:
         assert metas[-1].description, f"{name}: {field.name} is not documented"
 
 
-@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_numeric_parameters_have_both_bounds(name: str) -> None:
-    hints = get_type_hints(registry.load_command(name).request_type, include_extras=True)
+    hints = get_type_hints(load_command(name).request_type, include_extras=True)
     for field, hint in hints.items():
         base = get_args(hint)[0]
         if {int, float}.intersection([base, *get_args(base)]):
             (meta,) = (item for item in get_args(hint) if isinstance(item, Meta))
             assert meta.ge is not None, f"{name}: {field} has no lower bound"
             assert meta.le is not None, f"{name}: {field} has no upper bound"
-            assert meta.le <= registry.NUMBER_MAX
+            assert meta.le <= NUMBER_MAX
 
 
 @pytest.mark.parametrize("argv", [("log", "--limit"), ("fact", "conflicts", "--limit")])
@@ -87,16 +87,16 @@ def test_number_too_large_for_sqlite_is_refused(
     assert "out of range" in ran.err
 
 
-@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_example_is_accepted_by_click(name: str) -> None:
-    operation = registry.load_command(name)
+    operation = load_command(name)
     argv = shlex.split(operation.example)[1 + len(name.split()) :]
     click_app.build_click_command(operation).make_context(name, argv)
 
 
-@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_example_is_accepted_by_fast_parser(name: str) -> None:
-    line = parse_fast(shlex.split(registry.load_command(name).example)[1:])
+    line = parse_fast(shlex.split(load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
@@ -109,7 +109,7 @@ TEXTS = st.sampled_from(
 @given(st.data())
 def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
     """The fast parser accepts less than click, but never parses anything differently."""
-    operation = registry.load_command(data.draw(st.sampled_from(registry.COMMAND_NAMES)))
+    operation = load_command(data.draw(st.sampled_from(COMMAND_NAMES)))
     flags = st.sampled_from(
         [flag for parameter in parameters.list_parameters(operation) for flag in parameter.flags]
     )
@@ -121,14 +121,14 @@ def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
     assert line.values == context.params
 
 
-@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_help_shows_the_example_and_every_option(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main([*name.split(), "--help"]) == 0
     shown = " ".join(capsys.readouterr().out.split())
-    assert registry.load_command(name).example in shown
-    for parameter in click_app.build_click_parameters(registry.load_command(name)):
+    assert load_command(name).example in shown
+    for parameter in click_app.build_click_parameters(load_command(name)):
         if isinstance(parameter, click.Option):
             assert parameter.opts[0] in shown
             assert parameter.help, f"{name} {parameter.opts[0]}"
@@ -149,10 +149,10 @@ def test_commands_run_without_an_interface(workspace: Workspace) -> None:
     )
     try:
         for name in ("init", "tasks", "seal", "log", "digest", "verify", "rebuild", "held"):
-            operation = registry.load_command(name)
+            operation = load_command(name)
             result = operation.run(context, operation.request_type())
             assert isinstance(result, Struct), name
-            shown = msgspec.json.decode(registry.encode_result(result))
+            shown = msgspec.json.decode(encode_result(result))
             assert shown["ok"] is True, name
             assert set(shown) - {"ok"} == set(result.__struct_fields__), name
             assert all(isinstance(row, str) for row in operation.show(result)), name

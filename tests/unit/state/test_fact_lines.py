@@ -55,8 +55,8 @@ def test_line_key_depends_only_on_content(line: FactLine) -> None:
     [
         (b"not JSON", "malformed"),
         (b"[]", "object"),
-        (b'{"entity":"a","attribute":"b"}', "it has no `value`"),
-        (b'{"entity":"a","attribute":"b","value":[1]}', "value: expected a text, got a list"),
+        (b'{"entity":"a","attribute":"b"}', "missing required field `value`"),
+        (b'{"entity":"a","attribute":"b","value":[1]}', "value: expected a string, got a list"),
         (b'{"entity":"","attribute":"b","value":"c"}', "entity"),
         (b'{"entity":"a","attribute":"two\\nlines","value":"c"}', "attribute"),
         (b'{"entity":"a","attribute":"b","value":"\xff"}', "it is not valid UTF-8"),

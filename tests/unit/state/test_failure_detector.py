@@ -16,8 +16,8 @@ from waggle.state.presence import (
     PHI_MAX,
     ArrivalHistory,
     FailureDetector,
+    get_suspicion_level,
 )
-from waggle.state.presence import get_suspicion_level as level
 
 LEASE_S = 1800.0
 INTERVALS = st.lists(st.floats(0.01, LEASE_S - 1), max_size=2 * INTERVAL_WINDOW)
@@ -36,53 +36,62 @@ def learn_intervals(
     return rhythm
 
 
-def get_suspicion_level(rhythm: ArrivalHistory, silent_s: float) -> int:
-    return level(rhythm.compute_phi(rhythm.last_s + silent_s))
+def get_level_after(rhythm: ArrivalHistory, silent_s: float) -> int:
+    return get_suspicion_level(rhythm.compute_phi(rhythm.last_s + silent_s))
 
 
 def test_suspicion_level_grows_with_phi() -> None:
-    assert [level(phi) for phi in (0, 2.9, 3, 4.9, 5, 7.9, 8, PHI_MAX)] == [0, 0, 1, 1, 2, 2, 3, 3]
+    assert [get_suspicion_level(phi) for phi in (0, 2.9, 3, 4.9, 5, 7.9, 8, PHI_MAX)] == [
+        0,
+        0,
+        1,
+        1,
+        2,
+        2,
+        3,
+        3,
+    ]
 
 
 def test_regular_agent_is_suspected_after_a_few_missed_heartbeats() -> None:
     regular = learn_intervals([10.0] * INTERVALS_MIN)
-    assert [get_suspicion_level(regular, silent) for silent in (0, 10, 20)] == [0, 0, 0], (
+    assert [get_level_after(regular, silent) for silent in (0, 10, 20)] == [0, 0, 0], (
         "one may be lost"
     )
-    assert get_suspicion_level(regular, 30) >= 1
-    assert get_suspicion_level(regular, 40) == 3
+    assert get_level_after(regular, 30) >= 1
+    assert get_level_after(regular, 40) == 3
 
 
 def test_slow_but_regular_agent_is_not_suspected() -> None:
     thinker = learn_intervals([300.0] * INTERVALS_MIN)
-    assert get_suspicion_level(thinker, 360) == 0
-    assert get_suspicion_level(thinker, 1200) == 3
+    assert get_level_after(thinker, 360) == 0
+    assert get_level_after(thinker, 1200) == 3
 
 
 def test_agent_with_short_and_long_intervals_is_not_suspected_in_a_long_one() -> None:
     mixed = learn_intervals(([10.0] * 12 + [300.0]) * 4)
-    assert get_suspicion_level(mixed, 360) == 0
-    assert get_suspicion_level(mixed, 900) == 3
+    assert get_level_after(mixed, 360) == 0
+    assert get_level_after(mixed, 900) == 3
 
 
 def test_new_interval_is_learned() -> None:
     changed = learn_intervals([10.0] * 50 + [120.0] * INTERVAL_WINDOW)
-    assert get_suspicion_level(changed, 200) == 0
+    assert get_level_after(changed, 200) == 0
     back = learn_intervals([120.0] * 50 + [10.0] * INTERVAL_WINDOW)
-    assert get_suspicion_level(back, 60) == 3
+    assert get_level_after(back, 60) == 3
 
 
 def test_small_jitter_has_little_effect() -> None:
     noisy = learn_intervals([10.0, 9.5, 10.5, 10.2] * 8)
-    assert get_suspicion_level(noisy, 21) == 0
-    assert get_suspicion_level(noisy, 45) == 3
+    assert get_level_after(noisy, 21) == 0
+    assert get_level_after(noisy, 45) == 3
 
 
 @pytest.mark.parametrize("lease_s", [10.0, 300.0, 3600.0])
 def test_lease_is_used_until_intervals_are_known(lease_s: float) -> None:
     new = learn_intervals([1.0] * (INTERVALS_MIN - 1), lease_s=lease_s)
-    assert get_suspicion_level(new, lease_s * 3 / 4) == 0
-    assert get_suspicion_level(new, lease_s * 1.5) >= 1
+    assert get_level_after(new, lease_s * 3 / 4) == 0
+    assert get_level_after(new, lease_s * 1.5) >= 1
 
 
 def test_silence_longer_than_the_lease_is_not_learned() -> None:
@@ -131,7 +140,9 @@ def test_detector_tracks_agents_separately_and_forgets_those_that_left() -> None
         "new": 0,
     }
     assert suspicions["quick"].silent_ms == 50_000
-    assert [level(suspicion.phi_milli / 1000) for suspicion in suspicions.values()] == [3, 0]
+    assert [
+        get_suspicion_level(suspicion.phi_milli / 1000) for suspicion in suspicions.values()
+    ] == [3, 0]
 
 
 def test_learned_intervals_can_be_restored() -> None:
@@ -152,4 +163,4 @@ def test_number_of_tracked_agents_is_bounded() -> None:
         detector.record_arrival(number, float(number), 300.0)
     watched = detector.compute_suspicions(0.0)
     assert len(watched) == AGENTS_MAX
-    assert 0 not in watched, "whoever was silent for longest goes"
+    assert 0 not in watched, "the member that was silent longest is dropped"
