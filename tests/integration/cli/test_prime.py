@@ -99,7 +99,7 @@ def test_estimate_is_an_upper_bound_for_real_tokenizers(name: str) -> None:
             )
             text = " ".join(samples)
             assert len(encoding.encode(text)) <= estimate_max_tokens(text), (alphabet[:20], longest)
-    readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+    readme = (Path(__file__).parents[3] / "README.md").read_text(encoding="utf-8")
     assert len(encoding.encode(readme)) <= estimate_max_tokens(readme)
 
 
@@ -313,7 +313,7 @@ def test_conflicts_and_facts_are_shown(world: World, space: LocalSpace) -> None:
     append_entry(space, FactAssert(entity="db", attribute="host", value="h1"))
     briefing = get_section_lines(run_prime(world, space))
     assert briefing["facts in conflict"] == ('"db" "port": "right" or "left"',)
-    assert briefing["tasks in conflict"] == (f'{task[:8]} "right": 1 fields',)
+    assert briefing["tasks in conflict"] == (f'{task[:8]} "right": 1 field',)
     assert briefing["latest facts"] == ('"db" "host": "h1"',), "each item is listed once"
 
 
