@@ -102,7 +102,7 @@ def test_supersedes_does_not_cover_later_values(fact_store: Workspace) -> None:
 def test_equal_values_do_not_conflict_and_can_all_be_superseded(fact_store: Workspace) -> None:
     add_host_fact(fact_store, "ann", "db-1")
     assert not add_host_fact(fact_store, "bob", "db-1")["register"]["conflict"]
-    assert "the same: db-1" in fact_store.waggle("fact", "get", "db").out
+    assert "agrees: db-1" in fact_store.waggle("fact", "get", "db").out
     assert add_host_fact(fact_store, "ann", "db-2")["register"]["conflict"]
     assert (
         add_host_fact(fact_store, "cat", "db-3", "--supersedes", "all")["register"]["conflict"]

@@ -38,7 +38,7 @@ class Ballot:
     """A store with one candidate that can be reset, so that both paths vote from one state."""
 
     def __init__(self, workspace: Workspace) -> None:
-        self.field = workspace
+        self.workspace = workspace
         self.store = workspace.repo_root / ".git" / "waggle"
         self.saved = workspace.directory / "saved"
         workspace.json("init")
@@ -66,7 +66,7 @@ class Ballot:
         db.commit()
         db.close()
         shutil.rmtree(self.store / "view", ignore_errors=True)
-        with self.field.space() as space:
+        with self.workspace.space() as space:
             assert space.refresh_view()
 
 
@@ -207,7 +207,7 @@ def test_prefix_that_may_match_unfolded_entry_uses_full_command(
 ) -> None:
     """A prefix is known to be unique only once every local entry has been considered."""
     ann = waggle.Agent(name="ann")
-    with ballot.field.space() as space:
+    with ballot.workspace.space() as space:
         task = space.append(Draft(body=TaskAdd(title="x")), ann).id
         body = Candidate(task=task, result="00" * 16, size=1)
         many = [entry.id for entry in space.append_all([Draft(body=body)] * 600, ann)]

@@ -340,7 +340,7 @@ def test_user_allow_list_is_kept_and_missing_entry_is_reported(workspace: Worksp
         if "settings" in entry["path"]
     ]
     assert reported["action"] == "unchanged"
-    assert reported["note"] == "add \"mcp__waggle\" to its 'allow' by hand"
+    assert reported["note"] == "add \"mcp__waggle\" to its 'allow' manually"
     path.write_text('{"permissions": {"allow": ["Read", "mcp__waggle"]}}')
     (reported,) = [
         entry

@@ -76,7 +76,7 @@ def test_concurrent_initialization_creates_one_key(environ: dict[str, str]) -> N
 
 def test_a_mistyped_new_passphrase_changes_nothing(environ: dict[str, str]) -> None:
     operator_key.ensure_public_key(environ, SEED)
-    with pytest.raises(WaggleError, match="differ"):
+    with pytest.raises(WaggleError, match="do not match"):
         operator_key.load_private_key(environ, reply_with("one", "two"))
     assert operator_key.load_private_key(environ)
 
@@ -127,7 +127,7 @@ def test_passphrase_is_read_from_terminal_without_echo(environ: dict[str, str]) 
     if pid == 0:
         os.execve(sys.executable, [sys.executable, "-c", code], {**os.environ, **environ})  # noqa: S606 - no shell is needed
     output = b""
-    for prompt in (b"New passphrase", b"Once more"):
+    for prompt in (b"New passphrase", b"Repeat the passphrase"):
         while prompt not in output:
             output += os.read(terminal, 1000)
         os.write(terminal, b"a bee\n")

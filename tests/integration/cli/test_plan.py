@@ -159,7 +159,7 @@ def test_invalid_lines_are_reported_and_excess_tasks_dropped(workspace: Workspac
     assert {item["reason"].split()[0] for item in result["not_read"]} == {
         "[depends:2]",
         "[depends:1]",
-        "there",
+        "unknown",
         "it",
     }
 

@@ -154,14 +154,14 @@ def test_output_to_full_disk_is_a_failure(workspace: Workspace) -> None:
 
 
 def test_paths_and_text_are_utf8_in_any_locale(tmp_path: Path) -> None:
-    field = Workspace(tmp_path, "märz")
+    workspace = Workspace(tmp_path, "märz")
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
-    assert field.waggle("init", env=locale).status == 0
-    field.write({"calc.py": "größer\n"})
-    field.json("task", "add", "Prüfung", env=locale)
-    assert field.waggle("publish", env=locale).status == 0
-    assert "größer" in field.waggle("diff", env=locale).out
-    assert "Prüfung" in field.waggle("tasks", env=locale).out
+    assert workspace.waggle("init", env=locale).status == 0
+    workspace.write({"calc.py": "größer\n"})
+    workspace.json("task", "add", "Prüfung", env=locale)
+    assert workspace.waggle("publish", env=locale).status == 0
+    assert "größer" in workspace.waggle("diff", env=locale).out
+    assert "Prüfung" in workspace.waggle("tasks", env=locale).out
 
 
 def test_internal_error_uses_standard_error_format(

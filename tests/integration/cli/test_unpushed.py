@@ -53,7 +53,7 @@ def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, c
     assert "waggle sync --unpushed" in result.out
     assert not remote_has_private_file(clone)
     assert workspace.json("status")["unpushed"] == 1
-    assert "not sent: 1 result" in workspace.waggle("doctor").out
+    assert "not sent: 1 candidate" in workspace.waggle("doctor").out
     again = workspace.waggle("sync").out
     assert "for the first time" not in again
     assert "not sent" in again
