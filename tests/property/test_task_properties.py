@@ -254,7 +254,7 @@ class TaskMachine(RuleBasedStateMachine):
 TaskMachine.TestCase.settings = settings(
     max_examples=min(settings().max_examples, 400), stateful_step_count=30, deadline=None
 )
-TestTaskMachine = TaskMachine.TestCase
+TestTaskMachine = pytest.mark.slow(TaskMachine.TestCase)
 
 
 def test_oracle_keeps_writes_that_were_not_superseded() -> None:
