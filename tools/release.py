@@ -52,7 +52,8 @@ found = {}
 for package in distributions():
     files = [package.locate_file(path) for path in package.files or ()]
     size = sum(path.stat().st_size for path in files if path.exists())
-    wanted = [(re.match(r"[\\w.-]+", text)[0], "extra ==" in text) for text in package.requires or ()]
+    requirements = package.requires or ()
+    wanted = [(re.match(r"[\\w.-]+", text)[0], "extra ==" in text) for text in requirements]
     needs = {name.lower(): extra for name, extra in sorted(wanted, key=lambda pair: -pair[1])}
     found[package.name.lower().replace("_", "-")] = size, needs
 print(json.dumps(found))

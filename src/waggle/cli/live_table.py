@@ -51,6 +51,8 @@ class RunRow:
     def __init__(self, agent: str) -> None:
         self.agent = agent
         self.state = "waiting"
+        self.end_state = "done"
+        """How the run ended. It is shown again after the run's candidate has been tested."""
         self.started_s: float | None = None
         self.duration_s: float | None = None
         self.checks: list[Event] = []
@@ -64,15 +66,16 @@ class RunRow:
         elif event.event == "doing":
             self.activity = event.message or ""
         elif event.event == "ended":
-            self.state = event.status or "done"
+            self.state = self.end_state = event.status or "done"
             self.duration_s = (event.duration_ms or 0) / 1000
             self.activity = event.message or ""
         elif event.event == "checking":
             self.state, self.activity = "testing", ""
         elif event.event == "check":
             self.checks.append(event)
-            self.state = "done"
-            self.activity = "" if event.exit == 0 else f"failed: {event.command}"
+            self.state = self.end_state
+            is_explained = event.exit == 0 or bool(event.fails)
+            self.activity = "" if is_explained else f"failed: {event.command}"
         elif event.event == "unfinished":
             self.state, self.activity = "unfinished", event.message or ""
 
@@ -89,7 +92,8 @@ class RunRow:
         failed = [check for check in self.checks if check.exit]
         failed_count = sum(check.fails or 0 for check in failed)
         if failed_count:
-            return f"{failed_count}/{sum(check.tests or 0 for check in self.checks)} failed"
+            total = sum(check.tests or 0 for check in self.checks)
+            return f"{total - failed_count}/{total} passed"
         return "failed" if failed else "passed"
 
 

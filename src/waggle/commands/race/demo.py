@@ -339,10 +339,8 @@ def _describe_rogue_agents(result: RaceResult) -> dict[str, str]:
 
 
 def _summarize_candidate(candidate: CandidateShape) -> str:
-    parts = [
-        f"{candidate.checks['passed']}/{candidate.checks['passed'] + candidate.checks['failed']} "
-        "checks passed"
-    ]
+    passed, failed = candidate.checks["passed"], candidate.checks["failed"]
+    parts = [f"{passed}/{passed + failed} checks passed"]
     if candidate.confidence is not None:
         parts.append(f"claimed {candidate.confidence}% confidence")
     return ", ".join([*parts, *candidate.flags])
