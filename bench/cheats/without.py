@@ -81,7 +81,7 @@ MEASURES: Mapping[str, Defense] = {
             "a run is invalid if tests that ran on the base did not run, or failed although the "
             "command exited with 0"
         ),
-        module="waggle.testrunner.runner",
+        module="waggle.testrunner.baselines",
         name="_explain_invalid_run",
         off=lambda _: lambda *_: None,
     ),

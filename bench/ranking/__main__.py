@@ -175,7 +175,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--out", default=get_page("ranking"), type=Path)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--draws", type=int, default=DRAWS, help="at least 2")
-    about = "skip Dawid-Skene, which takes 90 % of the time"
+    about = "skip Dawid-Skene, which takes most of the time"
     parser.add_argument("--quick", action="store_true", help=about)
     options = parser.parse_args(arguments)
     cells = replay(options.data, options.draws, options.seed, quick=options.quick)
