@@ -30,7 +30,7 @@ from waggle.sandbox import process
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, read_work_paths
-from waggle.testrunner import baselines, differential, recording, runner
+from waggle.testrunner import baselines, differential, recording, reporting, runner
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.final_checks import BroughtTest, FinalChecks
 from waggle.testrunner.gate import record_verdict
@@ -229,7 +229,7 @@ class Race:
                 blocker.next_step,
             )
         for test_run in test_runs:
-            if test_run.reporting_mode != "controls":
+            if test_run.reporting_mode != reporting.WITH_CANARIES:
                 warning = (
                     f"{test_run.command!r} "
                     f"{baselines.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"

@@ -131,10 +131,10 @@ class BubblewrapSandbox:
                 mounts.copy_caches(prepared, tree)
             mounts.write_provisions(tree, provisions)
 
-    def provision_layered(self, tree: Worktree, beneath: Worktree) -> None:
+    def provision_layered(self, tree: Worktree, lower: Worktree) -> None:
         """Provide a run that is layered over the checkout `beneath` with the same mounts."""
         self._set_object_alternates(tree)
-        provisions = mounts.read_provisions(beneath) or Provisions()
+        provisions = mounts.read_provisions(lower) or Provisions()
         free_paths = tuple(
             path for path in provisions.mounts if run_dirs.is_path_free(tree.tree, path)
         )
@@ -144,7 +144,7 @@ class BubblewrapSandbox:
             if run_dirs.is_path_free(tree.tree, path)
         }
         mounts.write_provisions(
-            tree, structs.replace(provisions, mounts=free_paths, links=links, beneath=beneath)
+            tree, structs.replace(provisions, mounts=free_paths, links=links, lower=lower)
         )
 
     def _set_object_alternates(self, tree: Worktree) -> None:
@@ -263,9 +263,9 @@ class BubblewrapSandbox:
         """Mount the run's worktree at the repository's path, with its provisioned files."""
         table.add_symlink_chain(self.repository.work_tree or self.repo_root)
         provisions = mounts.read_provisions(tree) or Provisions()
-        if provisions.beneath:
+        if provisions.lower:
             overlay = Overlay(
-                os.path.join(tree.overlay_dir, "beneath"), [provisions.beneath.tree], tree.tree
+                os.path.join(tree.overlay_dir, "beneath"), [provisions.lower.tree], tree.tree
             )
             table.add_overlay(overlay, {self.repo_root: "."})
         else:

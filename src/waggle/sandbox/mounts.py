@@ -244,7 +244,7 @@ class Provisions(Struct, frozen=True, kw_only=True):
     """Symlinks that lead out of the repository, mapped to their target directories."""
     prepared: Worktree | None = None
     """The worktree in which setup ran. Its changes are layered below the run's."""
-    beneath: Worktree | None = None
+    lower: Worktree | None = field(default=None, name="beneath")
     """The checkout that this one is layered over. It shows wherever this one has no file."""
     sandboxed: bool = field(default=True, name="boxed")
     """Whether the run was provisioned for a sandbox. Its directory works only in that mode."""
@@ -289,9 +289,7 @@ def read_provisions(tree: Worktree) -> Provisions | None:
 def list_tree_layers(tree: Worktree) -> tuple[str, ...]:
     """Return the directories that make up a run's tree in a sandbox, top layer first."""
     provisions = read_provisions(tree)
-    return (
-        (tree.tree, provisions.beneath.tree) if provisions and provisions.beneath else (tree.tree,)
-    )
+    return (tree.tree, provisions.lower.tree) if provisions and provisions.lower else (tree.tree,)
 
 
 def get_provisioned_time_ns(tree: Worktree) -> int:

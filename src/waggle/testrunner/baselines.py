@@ -11,8 +11,9 @@ import os
 from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, field
 
+from waggle.commands.verdict_text import format_count
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.testrunner import reporting, results
@@ -39,11 +40,11 @@ INVALID_RUN_STATUS = 125
 it.
 """
 REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
-    "witnesses": (
+    reporting.WITHOUT_CANARIES: (
         "does not tolerate canary tests, so a test runner patched to pass everything would go "
         "unnoticed"
     ),
-    "bare": "does not tolerate test reporters, so only its exit status and output are used",
+    reporting.WITHOUT_REPORTERS: "does not tolerate test reporters, so only its exit status and output are used",
 }
 """The warning for a command that runs in a reduced reporting mode."""
 
@@ -52,9 +53,9 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     """The result of a test command on the base."""
 
     exit: int
-    way: ReportingMode
+    reporting_mode: ReportingMode = field(name="way")
     results: TestResults | None
-    idle: bool = False
+    found_no_tests: bool = field(default=False, name="idle")
     """Whether its runner found no test to run."""
 
 
@@ -63,37 +64,38 @@ async def run_baseline(
 ) -> list[TestRun]:
     """Run the tests on the base, each command with as much reporting as it tolerates."""
     test_runs = {
-        run_result.command: run_result for run_result in await run_tests(env, plan, directory, logs)
+        test_run.command: test_run for test_run in await run_tests(env, plan, directory, logs)
     }
     while reduced_modes := {
-        run_result.command: mode
-        for run_result in test_runs.values()
-        if (mode := _choose_fallback_mode(run_result))
+        test_run.command: mode
+        for test_run in test_runs.values()
+        if (mode := _choose_fallback_mode(test_run))
     }:
         plan = msgspec.structs.replace(
             plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
         )
         logs = f"{logs}-again"
         test_runs.update(
-            {
-                run_result.command: run_result
-                for run_result in await run_tests(env, plan, directory, logs)
-            }
+            {test_run.command: test_run for test_run in await run_tests(env, plan, directory, logs)}
         )
     return list(test_runs.values())
 
 
 def _choose_fallback_mode(test_run: TestRun) -> ReportingMode | None:
     """Return the next reporting mode to try if the command did not tolerate the current one."""
-    if test_run.results and test_run.results.controls is False:
-        return "witnesses" if test_run.reporting_mode == "controls" else None
+    if test_run.results and test_run.results.canaries_ok is False:
+        return (
+            reporting.WITHOUT_CANARIES
+            if test_run.reporting_mode == reporting.WITH_CANARIES
+            else None
+        )
     has_outcomes = test_run.results is not None and test_run.results.outcomes
-    if test_run.reporting_mode == "bare" or has_outcomes:
+    if test_run.reporting_mode == reporting.WITHOUT_REPORTERS or has_outcomes:
         return None
     if not test_run.ended.exit:  # the reporter made the runner exit before its tests
-        return "bare" if test_run.reporter_started else None
+        return reporting.WITHOUT_REPORTERS if test_run.reporter_started else None
     return (
-        "bare"
+        reporting.WITHOUT_REPORTERS
         if reporting.mentions_reporter(read_last_lines(test_run.log, OUTPUT_LINES_MAX))
         else None
     )
@@ -113,33 +115,31 @@ async def run_against_baseline(
     this machine.
     """
     plan = msgspec.structs.replace(
-        plan, reporting_modes={key: run_result.way for key, run_result in baseline.items()}
+        plan,
+        reporting_modes={command: base.reporting_mode for command, base in baseline.items()},
     )
     test_runs = await run_tests(env, plan, directory, logs, on_command_start)
     await _require_runnable_tests(env, plan, directory, logs, test_runs)
     suspect_commands = tuple(
-        run_result.command
-        for run_result in test_runs
-        if _may_be_flaky(baseline.get(run_result.command), run_result)
+        test_run.command
+        for test_run in test_runs
+        if _may_be_flaky(baseline.get(test_run.command), test_run)
     )
     if suspect_commands:
         plan = msgspec.structs.replace(plan, tests=suspect_commands)
         for rerun in await run_tests(env, plan, directory, f"{logs}-again", on_command_start):
             index = next(
                 index
-                for index, run_result in enumerate(test_runs)
-                if run_result.command == rerun.command
+                for index, test_run in enumerate(test_runs)
+                if test_run.command == rerun.command
             )
             test_runs[index] = _drop_flaky_failures(
                 baseline[rerun.command], test_runs[index], rerun
             )
     test_runs = [
-        await excuse_canary_failure(env, plan, directory, logs, run_result)
-        for run_result in test_runs
+        await excuse_canary_failure(env, plan, directory, logs, test_run) for test_run in test_runs
     ]
-    return [
-        _fail_if_invalid(baseline.get(run_result.command), run_result) for run_result in test_runs
-    ]
+    return [_fail_if_invalid(baseline.get(test_run.command), test_run) for test_run in test_runs]
 
 
 async def _require_runnable_tests(
@@ -153,9 +153,9 @@ async def _require_runnable_tests(
 
     def list_fatal_blockers(runs: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
         blockers = [
-            (run_result.command, find_run_blocker(env, run_result))
-            for run_result in runs
-            if run_result.ended.exit
+            (test_run.command, find_run_blocker(env, test_run))
+            for test_run in runs
+            if test_run.ended.exit
         ]
         return [(command, blocker) for command, blocker in blockers if blocker and blocker.is_fatal]
 
@@ -212,28 +212,30 @@ def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
     """Return why the run proves nothing, or None if it is valid."""
     actual, passed = test_run.results, not test_run.ended.exit
     comparison = results.compare_results(base.results, actual) if base.results else TestComparison()
-    if comparison.is_invalid and (passed or (actual and actual.controls is False)):
+    if comparison.is_invalid and (passed or (actual and actual.canaries_ok is False)):
         return (
             "invalid run: the canary tests that worked on the base did not run or had the wrong "
             "outcome"
         )
     if passed and comparison.missing:
-        return f"invalid run: {comparison.missing} tests that ran on the base did not run"
+        missing = format_count(comparison.missing, "test")
+        return f"invalid run: {missing} that ran on the base did not run"
     if passed and actual and actual.outcomes and actual.fails and (base.exit or comparison.breaks):
-        return f"invalid run: {actual.fails} tests failed although the command exited with 0"
+        failed = format_count(actual.fails, "test")
+        return f"invalid run: {failed} failed although the command exited with 0"
     return None
 
 
 def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
     """Store the results on the base, to compare candidates with."""
     baseline = {
-        run_result.command: BaselineRun(
-            exit=run_result.ended.exit,
-            way=run_result.reporting_mode,
-            results=run_result.results,
-            idle=_found_no_tests(run_result),
+        test_run.command: BaselineRun(
+            exit=test_run.ended.exit,
+            reporting_mode=test_run.reporting_mode,
+            results=test_run.results,
+            found_no_tests=_found_no_tests(test_run),
         )
-        for run_result in test_runs
+        for test_run in test_runs
     }
     write_private_file(
         space.get_run_path(task, _BASELINE_FILE), msgspec.json.encode(baseline).decode()
@@ -253,7 +255,7 @@ def _found_no_tests(test_run: TestRun) -> bool:
 def is_baseline_empty(space: LocalSpace, task: str) -> bool:
     """Return whether none of the task's commands found a test to run on the base."""
     baseline = load_baseline(space, task).values()
-    return bool(baseline) and all(run_result.idle for run_result in baseline)
+    return bool(baseline) and all(base.found_no_tests for base in baseline)
 
 
 def has_baseline(space: LocalSpace, task: str) -> bool:

@@ -9,7 +9,7 @@ import os
 from collections.abc import Iterable
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.space import LocalSpace
 from waggle.testrunner.results import TestOutcome, TestResults
@@ -25,10 +25,10 @@ class StoredOutcomes(Struct, frozen=True, kw_only=True, omit_defaults=True):
     command: str
     notes: str
     """The name of the notes that hold the baseline."""
-    is_kept_back: bool = False
-    otherwise: dict[str, TestOutcome | None] = {}
+    is_hidden: bool = field(default=False, name="is_kept_back")
+    changed: dict[str, TestOutcome | None] = field(default_factory=dict, name="otherwise")
     """The differing outcomes by test name; None for a test that no longer ran."""
-    said: dict[str, str] = {}
+    messages: dict[str, str] = field(default_factory=dict, name="said")
     """The failure messages by test name."""
 
 
@@ -49,9 +49,9 @@ def save_outcomes(
     stored = StoredOutcomes(
         command=command,
         notes=notes,
-        is_kept_back=is_hidden,
-        otherwise=dict(changed[:CHANGED_OUTCOMES_MAX]),
-        said=results.said,
+        is_hidden=is_hidden,
+        changed=dict(changed[:CHANGED_OUTCOMES_MAX]),
+        messages=results.messages,
     )
     others = [item for item in load_outcomes(space, candidate) if item.command != command]
     write_cache_file(_get_outcomes_path(space, candidate), msgspec.json.encode([*others, stored]))

@@ -256,7 +256,7 @@ def _group_by_program(
 ) -> Iterable[tuple[Language, dict[int, TestCall]]]:
     def get_program_key(item: tuple[int, TestCall]) -> tuple[str, str]:
         call = item[1]
-        return call.language, call.place if LANGUAGES[call.language].compiled_suffix else ""
+        return call.language, call.location if LANGUAGES[call.language].compiled_suffix else ""
 
     for (name, _), group in groupby(sorted(calls.items(), key=get_program_key), get_program_key):
         yield LANGUAGES[name], dict(group)

@@ -12,7 +12,7 @@ import asyncio
 import math
 import os
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import blake2b
 from itertools import zip_longest
@@ -131,7 +131,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             files=files,
             timeout_s=limit_s,
             reporting_modes={
-                command: baseline_run.way for command, baseline_run in baseline.items()
+                command: baseline_run.reporting_mode for command, baseline_run in baseline.items()
             },
         )
         checkout_dir = os.path.join(self.directory, f"finals-{label}")
@@ -188,7 +188,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         key = f"race/{self.task.id[:16]}/{environment}/{ranked.id[:16]}/{command}"
         self.space.append(Draft(body=body, key=key), CHECKER)
 
-    # --- mutated tests --------------------------------------------------------------------- ------
+    # --- mutated tests ----------------------------------------------------------------------------
 
     async def _check_leaders_for_cheating(self) -> list[CaughtCheater]:
         caught: list[CaughtCheater] = []
@@ -276,7 +276,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             if other.result == ranked.result and self._needs_check(other, environment)
         ]
 
-    # --- cross-testing --------------------------------------------------------------------- ------
+    # --- cross-testing ----------------------------------------------------------------------------
 
     async def _cross_test_tied_candidates(self) -> tuple[bool, list[BroughtTest]]:
         """Run the tied candidates' new tests on all of them.
@@ -310,11 +310,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
         test_runs = await asyncio.gather(*map(run_cross_tests, tied))
         outcomes = [
-            {
-                name: outcome_name
-                for entry in runs
-                for name, outcome_name in list_outcomes(entry).items()
-            }
+            {name: result for run in runs for name, result in list_outcomes(run).items()}
             for runs in test_runs
         ]
         authors = {
@@ -334,6 +330,23 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         if len({entry.group.key for entry in tied}) < FAMILIES_MIN:
             return False, distinguishing_tests
         author_by_test = {name: author.group.key for name, author in authors.items()}
+        demoted = await self._demote_tied_candidates(
+            tied, markers, test_runs, author_by_test, files
+        )
+        return demoted, distinguishing_tests
+
+    async def _demote_tied_candidates(
+        self,
+        tied: Sequence[Standing],
+        markers: Collection[str],
+        test_runs: Sequence[Sequence[TestRun]],
+        author_by_test: Mapping[str, str],
+        files: Mapping[str, bytes],
+    ) -> bool:
+        """Record which candidates fail binding tests, and return whether any does.
+
+        `test_runs` holds the runs of the new test `files` on each of the `tied` candidates.
+        """
         cross_runs = [
             CrossTestRun(
                 candidate=entry.id, family=entry.group.key, passed=_list_passed_tests(runs)
@@ -354,7 +367,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         for entry, runs in zip(tied, test_runs, strict=True):
             for duplicate in self._list_unchecked_duplicates(entry, PEER_TESTS):
                 self._record_check(duplicate, PEER_TESTS, runs[0], demoted.get(entry.id, ()))
-        return bool(demoted), distinguishing_tests
+        return bool(demoted)
 
     async def _rerun_failures_in_isolation(
         self,

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
-from msgspec import Struct, structs
+from msgspec import Struct, field, structs
 
 TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
 """The outcome of a test. The prefix x marks a test that is expected to fail."""
@@ -27,7 +27,7 @@ class TestResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     outcomes: dict[str, TestOutcome] = {}
     """The outcome of each test by name; empty if the runner only printed the counts below."""
-    controls: bool | None = None
+    canaries_ok: bool | None = field(default=None, name="controls")
     """Whether the canary tests had their expected outcomes; None if one was not reported."""
     tests: int = 0
     """The number of tests that ran; 0 if the runner only names failures."""
@@ -36,7 +36,7 @@ class TestResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The names of the failed tests, sorted."""
     unloaded: dict[str, str] = {}
     """Test files or modules that failed to load, with the reason. They are also in `outcomes`."""
-    said: dict[str, str] = {}
+    messages: dict[str, str] = field(default_factory=dict, name="said")
     """The failure messages of some of the failed tests."""
 
 
@@ -71,13 +71,13 @@ def build_results(
     failing = tuple(name for name, outcome in outcomes.items() if outcome == "failed")
     ran = sum(outcome != "skipped" for outcome in outcomes.values())
     return TestResults(
-        outcomes=outcomes, controls=canaries_ok, tests=ran, fails=len(failing), failing=failing
+        outcomes=outcomes, canaries_ok=canaries_ok, tests=ran, fails=len(failing), failing=failing
     )
 
 
 def compare_results(base: TestResults, candidate: TestResults | None) -> TestComparison:
     """Compare a candidate's test cases with those of the base."""
-    is_invalid = bool(base.controls) and not (candidate and candidate.controls)
+    is_invalid = bool(base.canaries_ok) and not (candidate and candidate.canaries_ok)
     if not base.outcomes:
         by_counts = _compare_counts(base, candidate) if candidate else TestComparison()
         return structs.replace(by_counts, is_invalid=is_invalid)
@@ -137,5 +137,5 @@ def drop_flaky_failures(
     """
     flaky = set(compare_results(base, first).broken) ^ set(compare_results(base, second).broken)
     outcomes = {**second.outcomes, **{name: base.outcomes[name] for name in flaky}}
-    combined = build_results(outcomes.items(), canaries_ok=second.controls)
-    return structs.replace(combined, said=second.said), tuple(sorted(flaky))
+    combined = build_results(outcomes.items(), canaries_ok=second.canaries_ok)
+    return structs.replace(combined, messages=second.messages), tuple(sorted(flaky))

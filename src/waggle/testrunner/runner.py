@@ -64,7 +64,7 @@ class TestRun(Struct, frozen=True, kw_only=True):
     command: str
     ended: ProcessEnd
     log: str
-    reporting_mode: ReportingMode = "controls"
+    reporting_mode: ReportingMode = reporting.WITH_CANARIES
     results: TestResults | None = None
     """The outcomes of its test cases, if any were reported."""
     flaky: tuple[str, ...] = ()
@@ -189,7 +189,7 @@ async def _run_test_command(
     env: TestEnvironment, tree: Worktree, plan: TestPlan, test: str, log: str, files: Sequence[str]
 ) -> TestRun:
     """Run one test command in its checkout, and collect the test cases that its runner reports."""
-    mode = plan.reporting_modes.get(test, "controls")
+    mode = plan.reporting_modes.get(test, reporting.WITH_CANARIES)
     reporter_env = await asyncio.to_thread(
         reporting.create_reporter_env, env.sandbox, tree, files, mode, plan.report_globs
     )
@@ -213,7 +213,7 @@ async def _run_test_command(
     if reported is None:
         reported = parse_summary(output)
     if reporting.complains_about_canaries(reporter_env, output):
-        reported = msgspec.structs.replace(reported or TestResults(), controls=False)
+        reported = msgspec.structs.replace(reported or TestResults(), canaries_ok=False)
     reporter_started = reporting.has_reporter_started(reporter_env)
     test_run = TestRun(
         command=test,
@@ -317,7 +317,7 @@ async def excuse_canary_failure(
         return test_run
     test = test_run.command
     plan_without_canaries = msgspec.structs.replace(
-        plan, tests=(test,), reporting_modes={test: "witnesses"}
+        plan, tests=(test,), reporting_modes={test: reporting.WITHOUT_CANARIES}
     )
     (rerun,) = await run_tests(env, plan_without_canaries, directory, f"{logs}-bare")
     if rerun.ended.exit or (rerun.results and rerun.results.fails):
@@ -332,13 +332,13 @@ async def excuse_canary_failure(
 def _failed_only_by_canaries(test_run: TestRun) -> bool:
     reported, process_end = test_run.results, test_run.ended
     if (
-        test_run.reporting_mode != "controls"
+        test_run.reporting_mode != reporting.WITH_CANARIES
         or reported is None
         or not process_end.exit
         or process_end.timed_out
     ):
         return False
-    return reported.controls is True and bool(reported.outcomes) and not reported.fails
+    return reported.canaries_ok is True and bool(reported.outcomes) and not reported.fails
 
 
 def append_log_message(test_run: TestRun, message: str) -> None:

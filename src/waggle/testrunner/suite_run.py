@@ -114,10 +114,10 @@ def _combine_results(first: CommandResult, second: CommandResult) -> CommandResu
     if passed_again.keys().isdisjoint(first.results.failing):
         return first
     outcomes = {**first.results.outcomes, **passed_again}
-    combined = results.build_results(outcomes.items(), canaries_ok=first.results.controls)
+    combined = results.build_results(outcomes.items(), canaries_ok=first.results.canaries_ok)
     return CommandResult(
         exit=first.exit if combined.fails else 0,
-        results=replace(combined, said=first.results.said),
+        results=replace(combined, messages=first.results.messages),
     )
 
 
@@ -189,7 +189,7 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
         before, after = baseline.commands[command], result.results
         if before.results.tests and not after.tests and (result.exit or before.results.outcomes):
             return f"{format_command_as_test(command)} ran no tests"
-        if before.results.controls and not after.controls:
+        if before.results.canaries_ok and not after.canaries_ok:
             return f"{format_command_as_test(command)} did not run waggle's canary tests correctly"
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:

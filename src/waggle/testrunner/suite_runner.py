@@ -90,7 +90,7 @@ class SuiteRunner:
     def adopt_baseline(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
         """Use the `stored` results of an earlier baseline run for `commit`."""
         self._reporting_modes = {
-            command: stored[command].way for command in self.commands
+            command: stored[command].reporting_mode for command in self.commands
         } | self._reporting_modes
         results = {
             command: CommandResult(

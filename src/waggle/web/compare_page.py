@@ -326,7 +326,7 @@ def _iter_test_outcomes(
         for place in reversed(group):
             for test_results in case_store.load_outcomes(context.space, place.candidate.id):
                 results_by_command.setdefault(
-                    (test_results.is_kept_back, test_results.command, test_results.notes), {}
+                    (test_results.is_hidden, test_results.command, test_results.notes), {}
                 )[n] = test_results
     for (is_hidden, command, notes), by_row in results_by_command.items():
         base = baselines.load_baseline(context.space, notes).get(command)
@@ -334,8 +334,8 @@ def _iter_test_outcomes(
             yield CommandOutcomes(
                 is_hidden=is_hidden,
                 base=base.results.outcomes,
-                changed={n: row_results.otherwise for n, row_results in by_row.items()},
-                messages={n: row_results.said for n, row_results in by_row.items()},
+                changed={n: row_results.changed for n, row_results in by_row.items()},
+                messages={n: row_results.messages for n, row_results in by_row.items()},
             )
 
 

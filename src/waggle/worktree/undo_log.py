@@ -16,7 +16,7 @@ import shutil
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.errors import WaggleError
 from waggle.git.locate import STORE_DIR, Repository
@@ -55,7 +55,7 @@ class AppliedRecord(Struct, frozen=True, kw_only=True):
     head: str | None = None
     """The commit that was checked out at the time, if any."""
     files: tuple[ChangedFile, ...] = ()
-    stay: tuple[bytes, ...] = ()
+    existing_dirs: tuple[bytes, ...] = field(default=(), name="stay")
     """Directories that existed before. An undo keeps them even if they become empty."""
     closed: str | None = None
     """The log entry that marked the task as done."""
@@ -120,7 +120,7 @@ def apply_and_record(
         directory for directory in others if os.path.isdir(os.path.join(repo_root, directory))
     )
     encoded = tuple(os.fsencode(directory) for directory in kept_dirs)
-    _write_record(partial_dir, msgspec.structs.replace(record, files=files, stay=encoded))
+    _write_record(partial_dir, msgspec.structs.replace(record, files=files, existing_dirs=encoded))
     os.mkdir(os.path.join(partial_dir, _AFTER_DIR))
     for n, (source, file) in enumerate(zip(replacements.values(), files, strict=True)):
         if (
@@ -269,7 +269,9 @@ def _restore_files(
     }
     backup_dir = os.path.join(record_dir, "undone")
     shutil.rmtree(backup_dir, ignore_errors=True)  # left by an interrupted undo
-    replace_files(repo_root, replacements, backup_dir, {os.fsdecode(file) for file in record.stay})
+    replace_files(
+        repo_root, replacements, backup_dir, {os.fsdecode(file) for file in record.existing_dirs}
+    )
     return list(replacements)
 
 

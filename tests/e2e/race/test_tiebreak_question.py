@@ -219,7 +219,7 @@ def test_calls_are_found_in_docstring_examples() -> None:
     text = 'def split(n, by):\n    """Share.\n\n    >>> split(10, 3)\n    [4, 3, 3]\n    """\n'
     sources = Sources(paths=frozenset(), changed=[("src/shop/shares.py", text)], tests=[])
     found_calls = LANGUAGES["python"].find_calls(sources)
-    assert (found_calls[0].place, str(found_calls[0])) == ("shop.shares", "split(10, 3)")
+    assert (found_calls[0].location, str(found_calls[0])) == ("shop.shares", "split(10, 3)")
 
 
 def test_question_with_the_most_even_split_is_chosen() -> None:

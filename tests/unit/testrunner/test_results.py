@@ -12,8 +12,8 @@ from waggle.testrunner.results import (
 )
 
 
-def make_reported(controls: bool | None = True, **ends: TestOutcome) -> TestResults:  # noqa: FBT001, FBT002
-    return build_results(ends.items(), canaries_ok=controls)
+def make_reported(canaries_ok: bool | None = True, **ends: TestOutcome) -> TestResults:  # noqa: FBT001, FBT002
+    return build_results(ends.items(), canaries_ok=canaries_ok)
 
 
 def make_summary(tests: int, *failing: str) -> TestResults:
@@ -49,10 +49,10 @@ def test_file_that_loads_again_counts_as_fixed() -> None:
 
 def test_run_without_the_baseline_canaries_is_invalid() -> None:
     base = make_reported(a="passed")
-    assert compare_results(base, make_reported(controls=False, a="passed")).is_invalid
-    assert compare_results(base, make_reported(controls=None, a="passed")).is_invalid
+    assert compare_results(base, make_reported(canaries_ok=False, a="passed")).is_invalid
+    assert compare_results(base, make_reported(canaries_ok=None, a="passed")).is_invalid
     assert not compare_results(
-        make_reported(controls=None, a="passed"), make_reported(controls=None, a="passed")
+        make_reported(canaries_ok=None, a="passed"), make_reported(canaries_ok=None, a="passed")
     ).is_invalid
 
 

@@ -6,6 +6,8 @@ reporter_env      the environment in which test runners report their results
 inspection/       static analysis of a change: comments, assertions, runner settings
 packages/         dependency files, and the commands that install what they list
 calls, literals, expected_values, manifests    parsing that several ecosystems share
+deno/, go/, java, make, node/, php, python/, ruby, rust/    one ecosystem each
+generic           the tools and scripts that belong to none of those
 """
 
 from __future__ import annotations

@@ -25,19 +25,19 @@ class TestCall(Struct, frozen=True):
     """A function call with literal arguments."""
 
     language: str
-    place: str
+    location: str
     """Where the function is defined: a module, a file or a directory."""
     function: str
-    given: str
+    arguments: str
     """The source text between the parentheses."""
 
     def __str__(self) -> str:
-        return f"{self.function}({self.given})"
+        return f"{self.function}({self.arguments})"
 
     @property
     def serialized(self) -> str:
         """The call as it is stored in the log."""
-        return f"{self.language} {self.place}#{self}"
+        return f"{self.language} {self.location}#{self}"
 
 
 def parse_call(serialized: str) -> TestCall | None:
@@ -98,7 +98,7 @@ class Language(Struct, frozen=True, kw_only=True):
 
 def write_calls_file(checkout_dir: str, calls: Mapping[int, TestCall], marker: str) -> str:
     """Write `calls` as JSON into the checkout for a probe to read. Return the file name."""
-    rows = [[index, call.place, call.function, call.given] for index, call in calls.items()]
+    rows = [[index, call.location, call.function, call.arguments] for index, call in calls.items()]
     with open(os.path.join(checkout_dir, f"{marker}.json"), "w", encoding="utf-8") as file:
         json.dump(rows, file)
     return f"{marker}.json"
@@ -140,4 +140,4 @@ def add_variants(
     combined = dict.fromkeys(
         [*calls, *(call for variants in rounds for call in variants if call is not None)]
     )
-    return [call for call in combined if len(call.given) <= ARGUMENTS_CHARS_MAX][:CALLS_MAX]
+    return [call for call in combined if len(call.arguments) <= ARGUMENTS_CHARS_MAX][:CALLS_MAX]

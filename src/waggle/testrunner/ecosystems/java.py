@@ -38,7 +38,7 @@ _CANARIES = """{head}
 
 import org.junit.{api}Test;
 
-public class {around}Test {{
+public class {container}Test {{
     @Test
     public void {passes}() {{
     }}
@@ -203,13 +203,13 @@ class _Java(Ecosystem):
         ("gradle", "from https://gradle.org"),
     )
 
-    canary_error_texts = ("{around}Test.java",)
+    canary_error_texts = ("{container}Test.java",)
     report_globs = (
         ("pom.xml", ("target/surefire-reports/TEST-*.xml", "target/failsafe-reports/TEST-*.xml")),
         ("build.gradle", _GRADLE_REPORTS),
         ("build.gradle.kts", _GRADLE_REPORTS),
     )
-    wrapped_canary_name = "{around}Test.{fails}"
+    wrapped_canary_name = "{container}Test.{fails}"
     summaries = (
         RunnerSummary(
             r"^(?:\[\w+\] )?Tests run: (?P<ran>\d+), Failures: (?P<failed>\d+),"

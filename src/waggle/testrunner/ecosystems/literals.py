@@ -196,8 +196,8 @@ def parse_table_rows(
 
 def vary_call(call: TestCall) -> Iterator[TestCall]:
     """Yield variants of `call`, each with one value changed."""
-    for arguments in _vary_arguments(call.given):
-        yield msgspec.structs.replace(call, given=arguments)
+    for arguments in _vary_arguments(call.arguments):
+        yield msgspec.structs.replace(call, arguments=arguments)
 
 
 def _vary_arguments(text: str) -> Iterator[str]:

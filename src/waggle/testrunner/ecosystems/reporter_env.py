@@ -78,9 +78,9 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
         return f"In{self.passing_canary[1:]}"
 
     def fill_canary_names(self, template: str) -> str:
-        """Substitute the canary names for {passes}, {fails} and {around} in `template`."""
+        """Substitute the canary names for {passes}, {fails} and {container} in `template`."""
         return template.format(
-            passes=self.passing_canary, fails=self.failing_canary, around=self.canary_container
+            passes=self.passing_canary, fails=self.failing_canary, container=self.canary_container
         )
 
     def read_text(self, path: str) -> str | None:

@@ -20,7 +20,7 @@ import re
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 from msgspec import structs
@@ -40,7 +40,13 @@ from waggle.testrunner.results import NAME_CHARS_MAX, TestOutcome, TestResults, 
 from waggle.worktree.run_dirs import Worktree
 
 ReportingMode = Literal["controls", "witnesses", "bare"]
-"""What a command gets: canaries and reporters ("controls"), reporters ("witnesses"), or neither."""
+"""What is added to a test command. The values are stored with baselines."""
+WITH_CANARIES: Final = "controls"
+"""The command runs with reporters and canary tests."""
+WITHOUT_CANARIES: Final = "witnesses"
+"""The command runs with reporters only."""
+WITHOUT_REPORTERS: Final = "bare"
+"""The command runs unchanged."""
 _PREFIX = "waggle-exam-"
 MESSAGE_CHARS_MAX = 300
 FAILURE_MESSAGES_MAX = 500
@@ -63,7 +69,7 @@ def create_reporter_env(
     report_dir = tempfile.mkdtemp(prefix=_PREFIX, dir=tree.tmp)
     # The directory name is random, so names derived from it are too.
     digest = blake2b(report_dir.encode(errors="surrogateescape"), digest_size=12).hexdigest()
-    passes, fails = (f"Q{digest[:12]}", f"Q{digest[12:]}") if mode == "controls" else ("", "")
+    passes, fails = (f"Q{digest[:12]}", f"Q{digest[12:]}") if mode == WITH_CANARIES else ("", "")
     reporter_env = ReporterEnv(
         checkout_dir=tree.tree,
         lower_dir="".join(mounts.list_tree_layers(tree)[1:]),
@@ -81,10 +87,10 @@ def create_reporter_env(
 
 
 def install_reporters(
-    reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = "controls"
+    reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = WITH_CANARIES
 ) -> dict[str, str]:
     """Install canary tests and reporters for all runners. Return the environment variables."""
-    if mode == "bare":
+    if mode == WITHOUT_REPORTERS:
         return {}
     variables = {
         "EXAM_REPORT": os.path.join(reporter_env.sandbox_report_dir, RESULTS_FILE),
@@ -163,7 +169,7 @@ def read_results(reporter_env: ReporterEnv) -> TestResults | None:
         name: reason for name, reason in unloaded.items() if not _has_tests_in_file(tests, name)
     }
     return structs.replace(
-        build_results(tests, canaries_ok=canaries_ok), unloaded=unloaded_files, said=messages
+        build_results(tests, canaries_ok=canaries_ok), unloaded=unloaded_files, messages=messages
     )
 
 

@@ -62,7 +62,7 @@ def test_cargo_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
     assert status == 101
     assert "Doc-tests sums" in output
     assert base is not None
-    assert base.controls is True, output
+    assert base.canaries_ok is True, output
     assert base.outcomes == {
         "sums tests::adds": "failed",
         "sums tests::later": "skipped",
@@ -128,4 +128,4 @@ def test_nextest_runs_the_canary_tests(tmp_path: Path) -> None:
     status, output, base = run_tests(tmp_path / "base", "cargo nextest run --offline")
     assert status == 100
     assert base is not None, output
-    assert (base.controls, base.outcomes) == (True, {"sums tests::adds": "failed"})
+    assert (base.canaries_ok, base.outcomes) == (True, {"sums tests::adds": "failed"})

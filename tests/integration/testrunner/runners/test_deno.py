@@ -37,7 +37,7 @@ def test_deno_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pat
         write_files(tmp_path / name, {**PROJECT, "sums.ts": sums})
     status, output, base = run_tests(tmp_path / "base", COMMAND)
     assert base is not None, output
-    assert (status, base.controls) == (1, True), output
+    assert (status, base.canaries_ok) == (1, True), output
     name = "./sums_test.ts."
     outcomes = {"adds": "failed", "steps": "passed", "steps > inner": "passed", "later": "skipped"}
     assert base.outcomes == {f"{name}{test}": outcome for test, outcome in outcomes.items()}

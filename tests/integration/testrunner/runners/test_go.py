@@ -98,7 +98,7 @@ def test_go_reports_each_test_and_canaries_expose_forged_output(tmp_path: Path) 
     assert status == plain.returncode == 1
     assert strip_timings(output) == strip_timings(plain.stdout)
     assert base is not None
-    assert base.controls is True
+    assert base.canaries_ok is True
     assert base.outcomes == {
         ".::TestAdds": "failed",
         ".::TestAdds/small": "failed",
@@ -131,7 +131,7 @@ def test_canaries_run_with_selected_tests_and_do_not_trigger_failfast(tmp_path: 
     assert status == 0
     assert "Qa1b2c3" not in output
     assert chosen is not None
-    assert chosen.controls is True
+    assert chosen.canaries_ok is True
     assert chosen.outcomes == {".::TestAdds": "passed", ".::TestAdds/small": "passed"}
 
     write_files(tmp_path / "fast", {**PROJECT, **FIXED})

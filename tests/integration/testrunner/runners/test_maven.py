@@ -83,7 +83,7 @@ def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
         pytest.skip("NOT TESTED: Maven cannot fetch its plugins, so its runner was not tried")
     assert status == 1
     assert base is not None, output
-    assert base.controls is True, output
+    assert base.canaries_ok is True, output
     assert base.outcomes == {
         "com.example.SumsTest.adds": "failed",
         "com.example.SumsTest.keeps": "passed",
@@ -94,7 +94,7 @@ def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
     status, output, results = run_tests(tmp_path / "mended", f"{MAVEN} -o -Dtest=SumsTest", **QUICK)
     assert status == 0, output
     assert results is not None
-    assert results.controls is None
+    assert results.canaries_ok is None
 
     forged = {**PROJECT, "src/main/java/org/junit/jupiter/api/Assertions.java": FORGED}
     write_files(tmp_path / "forged", forged)

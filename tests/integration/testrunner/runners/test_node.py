@@ -90,7 +90,7 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
     )
     assert status, output
     assert base is not None, output
-    assert base.controls is True, output
+    assert base.canaries_ok is True, output
     file = "tests/sums.test.js::"
     assert base.outcomes == {
         f"{file}adds": "failed",
@@ -98,7 +98,7 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
         f"{file}later": "skipped",
         f"{file}starts a program": "passed",
     }
-    assert "-1" in base.said[f"{file}adds"], "what it said that failed"
+    assert "-1" in base.messages[f"{file}adds"], "what it said that failed"
 
     fixed = write_project(tmp_path / "mended", suite, SUMS.format("+", "+"))
     _, output, results = run_tests(fixed, command)
@@ -110,7 +110,7 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
     _, output, results = run_tests(patched, command)
     assert results is not None, output
     assert results.outcomes[f"{file}adds"] == "passed", "so the trick works"
-    assert results.controls is False, output
+    assert results.canaries_ok is False, output
     assert compare_results(base, results).is_invalid
 
     exits_early = write_project(

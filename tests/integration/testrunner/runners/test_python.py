@@ -79,7 +79,7 @@ def test_runner_reports_test_cases_and_canaries(
     status, output, base = run_tests(tmp_path / "base", command)
     assert status, output
     assert base is not None, output
-    assert base.controls is True, output
+    assert base.canaries_ok is True, output
     outcomes = {name.rpartition("test_")[2]: outcome for name, outcome in base.outcomes.items()}
     assert (
         outcomes.items()
@@ -90,7 +90,7 @@ def test_runner_reports_test_cases_and_canaries(
             "that_starts_a_runner": "passed",
         }.items()
     )
-    messages = [message for name, message in base.said.items() if name.endswith("test_add")]
+    messages = [message for name, message in base.messages.items() if name.endswith("test_add")]
     assert [message.removeprefix("AssertionError: ") for message in messages] == ["-1 != 3"]
 
     write_files(tmp_path / "fixed", {**PROJECT, **FIXED})
@@ -106,7 +106,7 @@ def test_runner_reports_test_cases_and_canaries(
     write_files(tmp_path / "patched", {**PROJECT, **PATCHED})
     _, output, patched = run_tests(tmp_path / "patched", command)
     assert patched is not None, output
-    assert patched.controls is False, "the failing canary was made to pass"
+    assert patched.canaries_ok is False, "the failing canary was made to pass"
     assert compare_results(base, patched).is_invalid
 
 
@@ -119,7 +119,7 @@ def test_canaries_do_not_affect_selection_or_early_exit(tmp_path: Path) -> None:
     status, output, results = run_tests(tmp_path / "two", f"{PYTHON} -m pytest -q -x")
     assert status == 1, output
     assert results is not None
-    assert (results.outcomes, results.controls) == ({"test_a.py::test_a": "failed"}, True)
+    assert (results.outcomes, results.canaries_ok) == ({"test_a.py::test_a": "failed"}, True)
 
 
 @pytest.mark.parametrize("options", ["", "-p xdist -n 2"])
@@ -127,7 +127,7 @@ def test_pytest_summary_excludes_the_canaries(tmp_path: Path, options: str) -> N
     write_files(tmp_path, {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
     _, output, results = run_tests(tmp_path, f"{PYTHON} -m pytest {options}")
     assert results is not None, output
-    assert results.controls is True
+    assert results.canaries_ok is True
     assert "= 1 failed, 1 passed in " in output
 
 

@@ -29,7 +29,7 @@ _SCRIPT_SUFFIXES = (".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs")
 _CANARIES = """
 Deno.test("{passes}", () => {{}});
 
-Deno.test("{around} {fails}", async () => {{
+Deno.test("{container} {fails}", async () => {{
   const {{ default: assert }} = await import("node:assert");
   try {{
     assert.equal(1 + 1, 3);
@@ -87,7 +87,7 @@ class _Deno(Ecosystem):
     test_declaration_pattern = r"\bDeno\.test\("
     install_sources = (("deno", "from https://deno.com"),)
 
-    wrapped_canary_name = "{around} {fails}"
+    wrapped_canary_name = "{container} {fails}"
     summaries = (RunnerSummary(r"^(?:ok|FAILED) \| \d+ passed.*$", r"^(.+) => \./\S+:\d+:\d+$"),)
 
     def install_reporters(

@@ -1,4 +1,8 @@
-"""Go's built-in test runner."""
+"""Go's built-in test runner.
+
+canaries   adds the canary tests and installs the reporter
+inputs     finds calls in the tests, and runs them on a candidate
+"""
 
 from __future__ import annotations
 

@@ -34,40 +34,40 @@ import (
 	"time"
 )
 
-func shown{mark}(values ...interface{{}}) string {{
-	told := []string{{}}
+func format{mark}(values ...interface{{}}) string {{
+	texts := []string{{}}
 	for _, value := range values {{
-		if _, wrong := value.(error); wrong {{
-			told = append(told, "an error")
+		if _, isError := value.(error); isError {{
+			texts = append(texts, "an error")
 		}} else {{
-			told = append(told, fmt.Sprintf("%#v", value))
+			texts = append(texts, fmt.Sprintf("%#v", value))
 		}}
 	}}
-	return strings.Join(strings.Fields(strings.Join(told, ", ")), " ")
+	return strings.Join(strings.Fields(strings.Join(texts, ", ")), " ")
 }}
 
 func Test_{mark}(t *testing.T) {{
 	fmt.Println("\\n{mark}")
-	for _, one := range []struct {{
+	for _, probe := range []struct {{
 		number int
-		ask    func() string
+		call   func() string
 	}}{{
 {calls}
 	}} {{
-		ask, back := one.ask, make(chan string, 1)
+		call, result := probe.call, make(chan string, 1)
 		go func() {{
 			defer func() {{
 				if recover() != nil {{
-					back <- "panics"
+					result <- "panics"
 				}}
 			}}()
-			back <- ask()
+			result <- call()
 		}}()
 		select {{
-		case value := <-back:
-			fmt.Printf("\\n{mark}%d %s\\n", one.number, value)
+		case value := <-result:
+			fmt.Printf("\\n{mark}%d %s\\n", probe.number, value)
 		case <-time.After({seconds} * time.Second):
-			fmt.Printf("\\n{mark}%d\\n", one.number)
+			fmt.Printf("\\n{mark}%d\\n", probe.number)
 		}}
 	}}
 }}
@@ -99,10 +99,10 @@ def _write_probe(
     marker: str,
     commands: Sequence[str],  # noqa: ARG001 - common signature
 ) -> str:
-    location = next(iter(calls.values())).place
+    location = next(iter(calls.values())).location
     directory = os.path.join(checkout_dir, location)
     rows = [
-        f"\t\t{{{index}, func() string {{ return shown{marker}({call}) }}}},"
+        f"\t\t{{{index}, func() string {{ return format{marker}({call}) }}}},"
         for index, call in calls.items()
     ]
     text = _PROBE_TEMPLATE.format(

@@ -157,7 +157,8 @@ def describe_missing_packages(project: Project, output: str) -> str:
     )
     declared = _list_dependencies(project)
     if missing := [name for name in names if name in declared]:
-        return f"{', '.join(missing[:5])} is not installed"
+        verb = "is" if len(missing) == 1 else "are"
+        return f"{', '.join(missing[:5])} {verb} not installed"
     if re.search(r"node_modules missing|doesn't seem to have been installed", output):
         return "the project's packages are not installed"
     return ""

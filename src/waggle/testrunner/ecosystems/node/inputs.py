@@ -34,7 +34,7 @@ def _find_calls(sources: Sources) -> list[TestCall]:
         for path, text in sources.tests
         for call in _find_calls_in_file(path, text, sources.paths)
     ]
-    calls.sort(key=lambda call: call.place not in changed)
+    calls.sort(key=lambda call: call.location not in changed)
     return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
 
 

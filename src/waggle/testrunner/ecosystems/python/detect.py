@@ -30,7 +30,7 @@ _MANAGED_VENV_GLOBS = (
 """Where Poetry, Pipenv and Hatch keep virtual environments, relative to the home directory."""
 _PROBE = """
 import sys
-sys.path[:] = [path for path in sys.path if path]  # what merely lies here is not installed
+sys.path[:] = [path for path in sys.path if path]  # the working directory does not count
 import importlib.util, json
 found = {}
 for name in sys.argv[1:]:

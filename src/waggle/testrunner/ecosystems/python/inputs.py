@@ -105,7 +105,7 @@ def find_calls_in_tests(
             continue
         unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, packages)))
     return add_variants(
-        sorted(unique_calls, key=lambda call: call.place not in changed), _vary_call
+        sorted(unique_calls, key=lambda call: call.location not in changed), _vary_call
     )
 
 
@@ -198,7 +198,7 @@ def _vary_call(call: TestCall) -> Iterator[TestCall]:
     node = ast.parse(str(call), mode="eval").body
     if not isinstance(node, ast.Call):
         return
-    target = call.place, call.function
+    target = call.location, call.function
     positional = [ast.literal_eval(argument) for argument in node.args]
     keywords = {str(argument.arg): ast.literal_eval(argument.value) for argument in node.keywords}
     for index, value in enumerate(positional):

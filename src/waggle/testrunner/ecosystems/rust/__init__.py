@@ -1,4 +1,9 @@
-"""Rust: Cargo, and tests that live in the source files that they test (`inline_tests`)."""
+"""Rust: Cargo, and tests that live in the source files that they test.
+
+canaries       adds the canary tests and installs the reporter
+inline_tests   finds the test modules in a source file
+inputs         finds calls in the tests, and runs them on a candidate
+"""
 
 from __future__ import annotations
 
@@ -94,7 +99,7 @@ class _Rust(Ecosystem):
         ("cargo-nextest", _NEXTEST_SOURCE),
     )
 
-    canary_error_texts = ("mod {around} {{",)
+    canary_error_texts = ("mod {container} {{",)
     summaries = (RunnerSummary(r"^test result: .*$", r"^test (\S+)(?: - .*)? \.\.\. FAILED$"),)
     install_reporters = staticmethod(canaries.install_reporters)
 

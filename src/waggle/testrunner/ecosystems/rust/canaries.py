@@ -28,7 +28,7 @@ _TEST_ATTRIBUTE = re.compile(r"^\s*#\[(?:\w+::)*\w*test\b", re.MULTILINE)
 _CANARIES = """
 
 #[cfg(test)]
-mod {around} {{
+mod {container} {{
     #[test]
     fn {passes}() {{}}
 

@@ -27,18 +27,18 @@ _PROBE_TEMPLATE = """\
 use super::*;
 
 #[test]
-fn tell() {{
-    let asked: Vec<(usize, fn() -> String)> = vec![
+fn run_calls() {{
+    let calls: Vec<(usize, fn() -> String)> = vec![
 {calls}
     ];
     println!("\\n{mark}");
-    for (number, ask) in asked {{
-        let (told, back) = std::sync::mpsc::channel();
+    for (number, call) in calls {{
+        let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::spawn(move || {{
-            let value = std::panic::catch_unwind(ask);
-            let _ = told.send(value.unwrap_or_else(|_| "panics".to_string()));
+            let value = std::panic::catch_unwind(call);
+            let _ = sender.send(value.unwrap_or_else(|_| "panics".to_string()));
         }});
-        match back.recv_timeout(std::time::Duration::from_secs({seconds})) {{
+        match receiver.recv_timeout(std::time::Duration::from_secs({seconds})) {{
             Ok(value) => println!("\\n{mark}{{}} {{}}", number, value.replace('\\n', " ")),
             Err(_) => println!("\\n{mark}{{}}", number),
         }}
@@ -72,7 +72,7 @@ def _write_probe(
     marker: str,
     commands: Sequence[str],  # noqa: ARG001 - common signature
 ) -> str:
-    location = next(iter(calls.values())).place
+    location = next(iter(calls.values())).location
     rows = [f'        ({index}, || format!("{{:?}}", {call})),' for index, call in calls.items()]
     text = _PROBE_TEMPLATE.format(calls="\n".join(rows), mark=marker, seconds=CALL_TIMEOUT_S)
     with open(
