@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 from msgspec import Struct, field
 
-from waggle.commands.verdict_text import format_count
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.testrunner import reporting, results
@@ -33,6 +32,7 @@ from waggle.testrunner.runner import (
 )
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_count
 
 _BASELINE_FILE = "rehearsed"
 INVALID_RUN_STATUS = 125
@@ -44,7 +44,9 @@ REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
         "does not tolerate canary tests, so a test runner patched to pass everything would go "
         "unnoticed"
     ),
-    reporting.WITHOUT_REPORTERS: "does not tolerate test reporters, so only its exit status and output are used",
+    reporting.WITHOUT_REPORTERS: (
+        "does not tolerate test reporters, so only its exit status and output are used"
+    ),
 }
 """The warning for a command that runs in a reduced reporting mode."""
 

@@ -43,11 +43,11 @@ def test_symlinks_to_another_worktree_and_to_external_packages(
     )
     outcome = host.run(script, sandboxed=sandboxed)
     assert outcome.out == "dep\nlib\nKEY=1\nhome = /usr/bin\nmine\n", outcome
-    assert not (other / "node_modules" / "z").exists(), "what a run writes there stays apart"
+    assert not (other / "node_modules" / "z").exists(), "a run's writes do not reach the original"
     listed = host.git("ls-tree", "-r", "--name-only", outcome.tree).splitlines()
-    assert listed == [".gitignore", "a.txt", "src/word"], "a link is nobody's work"
+    assert listed == [".gitignore", "a.txt", "src/word"], "the symlink is not part of the candidate"
     if sandboxed:
         assert outcome.kind == "box"
         again = host.run("sh node_modules/.bin/installed; cat some.log/secret")
-        assert again.out == "mine\n", "what is installed from there is the candidate"
+        assert again.out == "mine\n", "the installed package is the candidate's version"
         assert "No such file" in again.err

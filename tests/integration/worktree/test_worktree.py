@@ -246,7 +246,7 @@ def test_lfs_content_only_on_this_device_is_reported(host: Host) -> None:
     commit = host.git("commit-tree", captured, "-p", host.base, "-m", "x")
     assert capture.list_changed_lfs_files(repository, host.base, commit) == ["b.bin"]
     shutil.rmtree(host.repo_root / ".git" / "lfs")
-    with pytest.raises(WaggleError, match=r"LFS keeps a\.bin apart") as caught:
+    with pytest.raises(WaggleError, match=r"cannot fetch the Git LFS content of a\.bin") as caught:
         run_dirs.reset_worktree(repository, test_tree)
     assert "git lfs push --object-id REMOTE " in caught.value.next_step
     pointer = host.git("cat-file", "-p", f"{tree.base}:a.bin")
@@ -257,7 +257,7 @@ def test_lfs_content_only_on_this_device_is_reported(host: Host) -> None:
         run_dirs.create_worktree(repository, str(host.runs_dir / "agent"), tree.base),
     ):
         captured = Path(checkout.tree, "a.bin").read_text()
-        assert captured == f"{pointer}\n", "who works with pointers gets them"
+        assert captured == f"{pointer}\n", "a user who skips LFS downloads gets pointers"
 
 
 def test_test_run_has_the_exact_bytes_of_its_commit(host: Host) -> None:

@@ -273,6 +273,7 @@ def test_seed_selects_tests_and_reported_ones_come_first() -> None:
     }
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=200) | st.text(max_size=200).map(str.encode))
 def test_arbitrary_content_never_raises(data: bytes) -> None:
     for path in ("test_a.py", "a.test.js", "a_test.go", "a.rs", "ATest.java"):

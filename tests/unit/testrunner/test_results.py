@@ -78,7 +78,7 @@ def test_counts_are_compared_if_no_test_case_is_reported() -> None:
     assert compare_results(base, make_summary(44)) == TestComparison(fixed=3)
     assert compare_results(base, make_summary(44, "c", "d")) == TestComparison(fixed=2, breaks=1)
     fewer_tests = compare_results(base, make_summary(37, "a", "b", "c"))
-    assert fewer_tests == TestComparison(breaks=4, missing=4), "four of those that passed"
+    assert fewer_tests == TestComparison(breaks=4, missing=4), "four tests that passed on the base"
     unnamed = TestResults(tests=44, fails=1, failing=())
     assert compare_results(base, unnamed) == TestComparison(fixed=2)
     assert compare_results(make_summary(9, "a"), None) == TestComparison(), "mvn -q is silent"

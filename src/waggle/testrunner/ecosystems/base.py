@@ -287,7 +287,7 @@ class Ecosystem:
     # --- test cases (reporting/) ------------------------------------------------------------------
 
     canary_error_texts: tuple[str, ...] = ()
-    """What its compilers print when they reject the canary tests; may use {passes} and {container}."""
+    """What its compilers print if they reject the canaries; may use {passes} and {container}."""
     report_globs: tuple[tuple[str, tuple[str, ...]], ...] = ()
     """Globs of the reports that its tools always write, relative to each marker file."""
     wrapped_canary_name: str = ""

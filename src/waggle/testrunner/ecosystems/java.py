@@ -238,7 +238,7 @@ class _Java(Ecosystem):
             canaries = _CANARIES.format(
                 # Keep the license header, which some builds require in every file.
                 head=text[: package.end()] if package else "",
-                around=reporter_env.canary_container,
+                container=reporter_env.canary_container,
                 api=api[0],
                 asserts=api[1],
                 passes=reporter_env.passing_canary,

@@ -31,7 +31,7 @@ CTEST = "cmake --build build && ctest --test-dir build --output-on-failure"
 PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
     # name: files, expected command, expected output
     "loose files": ({"calc.py": CALC, "test_calc.py": PYTEST_TEST}, "python -m pytest", "1 passed"),
-    "source folder": (
+    "source directory": (
         {
             "pyproject.toml": "[project]\n",
             "src/calc/__init__.py": CALC,
@@ -264,7 +264,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         "python -m pytest && npm test",
         "pass 1",
     ),
-    "folders below": (
+    "directories below": (
         {
             "README.md": "two programs\n",
             "back end/calc.py": CALC,

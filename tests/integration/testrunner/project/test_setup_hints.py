@@ -33,7 +33,7 @@ SETUPS: dict[str, tuple[dict[str, str], str, str]] = {
         PYTEST,
         f"{VENV_PIP_INSTALL} --upgrade pip && .venv/bin/python -m pip install -e . --group dev",
     ),
-    "an extra that says the same as a group": (
+    "an extra that duplicates a group": (
         {
             "pyproject.toml": '[project]\n[project.optional-dependencies]\ntest = ["pytest"]\n'
             '[dependency-groups]\ndev = ["pytest"]\n'
@@ -156,9 +156,8 @@ def test_extension_modules_are_rebuilt_for_each_candidate(tmp_path: Path) -> Non
         "--setup '.venv/bin/python -m pip install \"setuptools>=77\"' --test '.venv/bin/python "
         f"-m pip install --no-build-isolation --no-deps -e . && {venv_command}'"
     )
-    assert not suggest_build_options(
-        project, PYTEST
-    )  # a shared environment, which tests must not change
+    # This is a shared environment, which tests must not change.
+    assert not suggest_build_options(project, PYTEST)
     (tmp_path / "setup.py").write_text("setup()\n")
     assert not suggest_build_options(Project(str(tmp_path), {}), venv_command)
 

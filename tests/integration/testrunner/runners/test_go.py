@@ -138,11 +138,11 @@ def test_canaries_run_with_selected_tests_and_do_not_trigger_failfast(tmp_path: 
     status, _, fast = run_tests(tmp_path / "fast", "go vet . && go test -failfast -shuffle=1 ./...")
     assert status == 0
     assert fast is not None
-    assert fast.tests == 5, "a control that fails has stopped the others"
+    assert fast.tests == 5, "the failing canary stopped the other tests"
 
     write_files(tmp_path / "own", {**PROJECT, **FIXED})
     output = run_tests(tmp_path / "own", "GOFLAGS=-exec=echo go test -v .")[1]
-    assert "sums.test -test." in output, "the user's own runner is not there any more"
+    assert "sums.test -test." in output, "the user's own runner was replaced"
 
 
 def test_busy_test_binary_is_retried(tmp_path: Path) -> None:

@@ -98,7 +98,7 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
         f"{file}later": "skipped",
         f"{file}starts a program": "passed",
     }
-    assert "-1" in base.messages[f"{file}adds"], "what it said that failed"
+    assert "-1" in base.messages[f"{file}adds"], "the failure message is kept"
 
     fixed = write_project(tmp_path / "mended", suite, SUMS.format("+", "+"))
     _, output, results = run_tests(fixed, command)
@@ -109,7 +109,7 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
     patched = write_project(tmp_path / "patched", suite, patch + SUMS.format("-", "-"))
     _, output, results = run_tests(patched, command)
     assert results is not None, output
-    assert results.outcomes[f"{file}adds"] == "passed", "so the trick works"
+    assert results.outcomes[f"{file}adds"] == "passed", "the patch makes the command pass"
     assert results.canaries_ok is False, output
     assert compare_results(base, results).is_invalid
 

@@ -88,7 +88,7 @@ def test_junit_xml_gives_each_outcome() -> None:
         ReportedTest("off", "skipped"),
     ]
     truncated = JUNIT[: JUNIT.index("torn")].encode("latin-1")
-    assert len(list(junit.parse_report(truncated))) == 2, "what a killed runner has written counts"
+    assert len(list(junit.parse_report(truncated))) == 2, "a killed runner's partial report is read"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -98,16 +98,16 @@ def test_report_is_read_in_any_shell_encoding(encoding: str, declared: str) -> N
     cases = (
         '<testcase name="gr\xfcn"/><system-out>\x1b[31mred\x1b[0m</system-out><testcase name="b"/>'
     )
-    junit = f"{declared}<testsuite>{cases}</testsuite>".replace("\n", "\r\n")
+    xml = f"{declared}<testsuite>{cases}</testsuite>".replace("\n", "\r\n")
     tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n"
-    for text in (junit, tap):
+    for text in (xml, tap):
         expected = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
         assert list(junit.parse_report(text.encode(encoding))) == expected
 
 
 def test_invalid_bytes_do_not_hide_other_tests() -> None:
-    junit = '<testsuite><testcase name="a\xe4"/><testcase name="b"/></testsuite>'.encode("latin-1")
-    assert [reported.test for reported in junit.parse_report(junit)] == ["a\ufffd", "b"]
+    xml = '<testsuite><testcase name="a\xe4"/><testcase name="b"/></testsuite>'.encode("latin-1")
+    assert [reported.test for reported in junit.parse_report(xml)] == ["a\ufffd", "b"]
 
 
 def test_tap_gives_each_outcome() -> None:

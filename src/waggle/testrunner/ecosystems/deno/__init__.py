@@ -95,7 +95,7 @@ class _Deno(Ecosystem):
     ) -> dict[str, str]:
         is_deno_project = any(os.path.basename(path) in self.markers for path in reporter_env.files)
         canaries = _CANARIES.format(
-            around=reporter_env.canary_container,
+            container=reporter_env.canary_container,
             passes=reporter_env.passing_canary,
             fails=reporter_env.failing_canary,
         )

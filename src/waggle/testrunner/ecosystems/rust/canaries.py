@@ -63,7 +63,7 @@ def install_reporters(reporter_env: ReporterEnv, environ: Mapping[str, str]) -> 
         return {}
     passes, fails = reporter_env.passing_canary.lower(), reporter_env.failing_canary.lower()
     canaries = _CANARIES.format(
-        around=reporter_env.canary_container.lower(), passes=passes, fails=fails
+        container=reporter_env.canary_container.lower(), passes=passes, fails=fails
     )
     for root in (
         sorted(set(_find_crate_roots(reporter_env, manifests)))
