@@ -132,7 +132,7 @@ class BubblewrapSandbox:
             mounts.write_provisions(tree, provisions)
 
     def provision_layered(self, tree: Worktree, lower: Worktree) -> None:
-        """Provide a run that is layered over the checkout `beneath` with the same mounts."""
+        """Provide a run that is layered over the checkout `lower` with the same mounts."""
         self._set_object_alternates(tree)
         provisions = mounts.read_provisions(lower) or Provisions()
         free_paths = tuple(
