@@ -115,7 +115,7 @@ def test_doctor_checks_every_disk_that_waggle_writes_to(
         monkeypatch.delenv("XDG_CACHE_HOME", raising=False)
         monkeypatch.delenv("WAGGLE_WORKTREES", raising=False)
         monkeypatch.setenv("HOME", home)
-        assert f"agent and test worktrees, {home}" in run_waggle(directory, "doctor").stdout
+        assert f"agent and test worktrees ({home})" in run_waggle(directory, "doctor").stdout
     tally["full disks: doctor"] += 1
 
 

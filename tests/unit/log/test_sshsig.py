@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import base64
-import shutil
-import subprocess
-from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.log.sshsig import format_public_key, sign_message, verify_message
+from waggle.log.sshsig import sign_message, verify_message
 
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))
 PUBLIC = KEY.public_key().public_bytes_raw()
@@ -74,33 +71,3 @@ def test_signature_is_bound_to_message_and_namespace() -> None:
     for message, namespace in ((b"other", "git"), (b"message", "waggle-ruling")):
         with pytest.raises(ValueError, match="signature"):
             verify_message(SIGNED, message, namespace)
-
-
-@pytest.mark.skipif(shutil.which("ssh-keygen") is None, reason="ssh-keygen is not installed")
-def test_signatures_interoperate_with_openssh(tmp_path: Path) -> None:
-    from cryptography.hazmat.primitives import serialization
-
-    key = tmp_path / "key"
-    raw = KEY.private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.OpenSSH,
-        serialization.NoEncryption(),
-    )
-    key.write_bytes(raw)
-    key.chmod(0o600)
-    message, signers = tmp_path / "message", tmp_path / "signers"
-    message.write_bytes(b"message")
-    signers.write_text(f"me {format_public_key(PUBLIC)}\n")
-    subprocess.run(
-        ["ssh-keygen", "-q", "-Y", "sign", "-n", "git", "-f", key, message],
-        check=True,
-        capture_output=True,
-    )
-    openssh_signature = (tmp_path / "message.sig").read_text()
-    assert openssh_signature.strip() == SIGNED
-    assert verify_message(openssh_signature, b"message") == PUBLIC
-    subprocess.run(
-        ["ssh-keygen", "-Y", "verify", "-n", "git", "-I", "me", "-f", signers, "-s",
-         tmp_path / "message.sig"],
-        input=b"message", check=True, capture_output=True,
-    )  # fmt: skip

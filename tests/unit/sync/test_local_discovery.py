@@ -14,7 +14,7 @@ import pytest
 from waggle.errors import WaggleError
 from waggle.sync.local_discovery import PATH_BYTES_MAX, reserve_endpoint
 
-pytestmark = pytest.mark.skipif(os.name != "posix", reason="sockets in folders are POSIX")
+pytestmark = pytest.mark.skipif(os.name != "posix", reason="Unix sockets require POSIX")
 
 
 def listen_on_socket(path: str) -> socket.socket:
