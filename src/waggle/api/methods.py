@@ -101,9 +101,8 @@ class MethodGroup:
     ) -> Struct:
         """Run the command as the agent `by`. Repeating a `key` returns the first result."""
         if self._prefix not in METHODS:
-            raise TypeError(
-                f"{self._prefix!r} is a command group; call one of: {', '.join(self._list_subcommands())}"
-            )
+            subcommands = ", ".join(self._list_subcommands())
+            raise TypeError(f"{self._prefix!r} is a command group; call one of: {subcommands}")
         operation = load_command(self._prefix)
         request = build_request(operation, args, given)
 

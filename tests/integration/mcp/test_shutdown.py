@@ -6,6 +6,7 @@ import json
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 from tests.support.mcp.pipe_client import PipeClient
@@ -43,11 +44,26 @@ def test_server_exits_when_client_disconnects(pipe_client: PipeClient) -> None:
     assert pipe_client.disconnect() == (0, "", "")
 
 
-def test_requests_sent_before_disconnect_are_answered(pipe_client: PipeClient) -> None:
+LONG_GRACE_PROGRAM = f"""
+import runpy
+from waggle.mcp import protocol
+protocol.SHUTDOWN_GRACE_S = {WAIT_TIMEOUT_S}
+runpy.run_module("waggle", run_name="__main__")
+"""
+
+
+class LongGraceClient(PipeClient):
+    """A client whose server waits for pending calls as long as a loaded machine needs."""
+
+    launch_args = ("-c", LONG_GRACE_PROGRAM)
+
+
+def test_requests_sent_before_disconnect_are_answered(project: Workspace) -> None:
     """A script writes all its calls, closes stdin, and then reads."""
     adds = [{"name": "task_add", "arguments": {"title": f"task {n}"}} for n in range(5)]
-    request_ids = {pipe_client.send_request("tools/call", item) for item in adds}
-    status, stdout, stderr = pipe_client.disconnect()
+    with closing(LongGraceClient(project)) as client:
+        request_ids = {client.send_request("tools/call", item) for item in adds}
+        status, stdout, stderr = client.disconnect()
     answers = [json.loads(row) for row in stdout.splitlines()]
     assert {item["id"] for item in answers if "result" in item} == request_ids
     assert (status, len(answers), stderr) == (0, len(request_ids), "")

@@ -21,9 +21,12 @@ _INITIALIZE_PARAMS = {
 class PipeClient:
     """A server process, driven through its pipes."""
 
+    launch_args: tuple[str, ...] = ("-m", "waggle")
+    """The arguments that make Python run waggle."""
+
     def __init__(self, project: Workspace, cwd: Path | None = None, **env: str) -> None:
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "waggle", "mcp"],
+            [sys.executable, *self.launch_args, "mcp"],
             cwd=cwd or project.repo_root,
             env={**project.env, **env},
             stdin=subprocess.PIPE,
