@@ -71,7 +71,7 @@ class MethodGroup:
 
     def __repr__(self) -> str:
         description = (
-            load_command(self._prefix).description
+            load_command(self._prefix).paragraphs[0]
             if self._prefix in METHODS
             else ", ".join(self._list_subcommands())
         )

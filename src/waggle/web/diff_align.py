@@ -135,11 +135,6 @@ def align_edits(
                 starts_hunk = False
 
 
-def count_changed_lines(edits: Iterable[Edit]) -> int:
-    """Return the number of lines that `edits` add and remove."""
-    return sum(edit.removed_count + len(edit.lines) for edit in edits)
-
-
 def _merge_context_ranges(edits: Iterable[Edit], line_count: int, context: int) -> Iterator[Span]:
     """Yield the base ranges around the edits, merging those that touch."""
     begin, end = -1, -1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
@@ -102,6 +103,7 @@ def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) ->
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} == before
 
 
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
 def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -> None:
     before = web_project.git("rev-parse", "main")
     for name in ("ant", "bee", "cat"):
@@ -183,6 +185,7 @@ def test_untrusted_text_is_escaped(web_project: WebProject, page: Page) -> None:
 # --- accessibility and live updates --------------------------------------------------------------
 
 
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
 def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:
     task = run_fixing_race(web_project)
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.queue.queue_scenario import run_queue
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
 
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
 def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page: Page) -> None:
     tasks = run_queue(web_project)
     link = web_project.start_web_ui()

@@ -311,7 +311,7 @@ def test_notebooks_get_completion_and_help(space: waggle.Space) -> None:
     assert repr(space.task.take).startswith("<task take: Claim a task")
     assert (
         repr(space.effects)
-        == "<effects: List effects that run, are in doubt, or wait for approval.>"
+        == "<effects: List effects that need attention or are running.>"
     )
     assert repr(space.ledger) == "<ledger: init, move, restore>"
     assert repr(space).startswith("waggle.open('/")
