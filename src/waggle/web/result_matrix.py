@@ -169,6 +169,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
     placed: list[Column] = []
     files, parts = list[Label](), list[Label]()
     x = 0
+    visible_title = "visible tests" if any(item.is_hidden for item in shown) else "tests by file"
     for is_hidden, part in groupby(shown, lambda column: column.is_hidden):
         x += _WIDE_GAP if placed else 0
         begin = x
@@ -180,7 +181,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
                 x += step
             files.append(Label(start, x - start, _truncate_label(file, x - start)))
             x += _GAP
-        title = "hidden tests" if is_hidden else "visible tests"
+        title = "hidden tests" if is_hidden else visible_title
         x = max(x, begin + _CHAR_WIDTH * len(title))
         parts.append(Label(begin, x - begin, title))
     return Matrix(
