@@ -28,6 +28,7 @@ from waggle.testrunner.ecosystems.calls import (
     parse_probe_output,
 )
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.text import format_count
 from waggle.worktree import run_dirs
 from waggle.worktree.commits import SUBMODULE, list_file_changes, read_blobs
 
@@ -133,8 +134,8 @@ async def compare_candidates(
     if not calls:
         raise _build_no_question_error("no test calls the changed code with literal arguments")
     report_progress(
-        f"{len(commits_by_candidate)} candidates pass all tests; comparing them on {len(calls)} "
-        "inputs"
+        f"{len(commits_by_candidate)} candidates pass all tests; comparing them on "
+        f"{format_count(len(calls), 'input')}"
     )
     slots = asyncio.Semaphore(os.cpu_count() or 1)
 

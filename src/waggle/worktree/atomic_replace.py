@@ -43,7 +43,7 @@ def replace_files(
     are removed, except for `kept_dirs`.
 
     Raises `environment` if a file cannot be replaced, after restoring all files. Raises
-    `list_effects_in_doubt`, naming `backup_dir`, if they could not be restored.
+    `in_doubt`, naming `backup_dir`, if they could not be restored.
     """
     os.makedirs(backup_dir, exist_ok=True)
     completed: list[tuple[str, str | None, str]] = []

@@ -297,7 +297,10 @@ def test_demo_judge_answers_with_the_repaired_behavior(ferry: Path, tmp_path: Pa
     completed = subprocess.run(
         script, cwd=ferry, input=question, capture_output=True, text=True, check=True
     )
-    assert completed.stdout.splitlines() == ["The correct behavior is: [167, 167, 166]", "2"]
+    assert completed.stdout.splitlines() == [
+        "The repaired program gives [167, 167, 166], so the answer is:",
+        "2",
+    ]
     code = f"import judge, pathlib; judge.write_repaired_program(pathlib.Path({str(tmp_path)!r}))"
     environment = os.environ | {"PYTHONPATH": str(AGENT.parent)}
     subprocess.run([sys.executable, "-c", code], cwd=ferry, env=environment, check=True)
