@@ -168,7 +168,8 @@ def _format_demo(result: DemoResult) -> Iterator[str]:
         if result.repaired:
             yield "All tests pass now, including hidden tests that no agent was given."
         else:
-            yield "Some of the visible or hidden tests still fail. Try another --seed."
+            yield "Some visible or hidden tests still fail: no agent fixed every bug."
+            yield "Try again with a larger --seconds or another --seed."
     yield ""
     yield "Look around:"
     yield f"  cd {shlex.quote(result.folder)}"
