@@ -164,7 +164,7 @@ class NoRepositoryError(WaggleError, code="no_repository", status=7, fault="envi
 
 
 class NotInitialisedError(WaggleError, code="not_initialised", status=7, fault="environment"):
-    """waggle has not been set up in this repository."""
+    """This repository has not been set up with `waggle init`."""
 
 
 class EnvironmentError(WaggleError, code="environment", status=7, fault="environment"):  # noqa: A001 - named after its error code
