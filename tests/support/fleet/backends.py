@@ -156,7 +156,7 @@ class MemoryTransport:
             mirror=now.with_rejected({n: RejectedRef(wanted[n], failure) for n in lost}),
         )
 
-    def hides(self, remote: Remote, name: str) -> None:
+    def detect_hidden_ref(self, remote: Remote, name: str) -> None:
         """Report no error: these remotes advertise every ref that they accepted."""
 
     def push(
