@@ -31,7 +31,7 @@ from waggle.shapes import TaskAdd
 @pytest.fixture(autouse=True)
 def _forget_open_spaces(monkeypatch: pytest.MonkeyPatch) -> None:
     """Ignore any space that an earlier test in this process left open."""
-    monkeypatch.setattr("waggle.space._OPEN_SPACES.here", WeakSet())
+    monkeypatch.setattr("waggle.space._OPEN_SPACES.spaces", WeakSet())
 
 
 def test_space_can_be_used_from_many_threads(space: waggle.Space) -> None:
@@ -244,7 +244,7 @@ def test_arguments_accept_python_types(top: Path, space: waggle.Space) -> None:
     space.publish(task.id, file=Path("names.txt"), by="ann")
     space.publish(task.id, file=[top / "names.txt"], by="bob")
     assert space.task.list(all=True).tasks[0].candidates == 2
-    with pytest.raises(waggle.InvalidError, match="task of publish: Expected `str`, got"):
+    with pytest.raises(waggle.InvalidError, match="invalid task for publish: Expected `str`, got"):
         space.publish(7, text="Bea")  # type: ignore[arg-type]
 
 
@@ -275,7 +275,9 @@ def test_result_without_winner_is_rejected_as_argument(space: waggle.Space) -> N
         space.vote(nothing, up=True)
     with pytest.raises(waggle.NotFoundError, match="this Choice has no winner"):
         space.diff(nothing)
-    with pytest.raises(waggle.InvalidError, match="candidate of vote: Expected `str`, got `None`"):
+    with pytest.raises(
+        waggle.InvalidError, match="invalid candidate for vote: Expected `str`, got `None`"
+    ):
         space.vote(nothing.winner, up=True)  # type: ignore[arg-type]
 
 
@@ -309,10 +311,7 @@ def test_notebooks_get_completion_and_help(space: waggle.Space) -> None:
     )
     assert str(inspect.getdoc(space.task.take)).startswith("Claim a task")
     assert repr(space.task.take).startswith("<task take: Claim a task")
-    assert (
-        repr(space.effects)
-        == "<effects: List effects that need attention or are running.>"
-    )
+    assert repr(space.effects) == "<effects: List effects that need attention or are running.>"
     assert repr(space.ledger) == "<ledger: init, move, restore>"
     assert repr(space).startswith("waggle.open('/")
 

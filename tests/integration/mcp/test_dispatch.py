@@ -114,7 +114,9 @@ def test_hints_name_tools_instead_of_commands(local_server: LocalServer) -> None
     assert task in local_server.call("publish", text="a text")["next"]
     candidate = local_server.call("candidates", id=task)["candidates"][0]["id"][:8]
     untested = local_server.expect_error("check", candidate=candidate)
-    assert untested["next"] == f'Read it with `diff {{"candidate":"{candidate}"}}`, and vote.'
+    assert (
+        untested["next"] == f'Review it with `diff {{"candidate":"{candidate}"}}` and vote instead.'
+    )
     local_server.call("task_done", task=task)
     refused = local_server.expect_error("task_take", task=task)
     assert refused["next"].startswith("Take another: `task_take`.")
