@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -34,15 +35,17 @@ def list_link_targets(text: str) -> Iterator[str]:
                 yield unquote(str(target))
 
 
-def list_anchors(text: str) -> Iterator[str]:
-    """Yield the anchor that GitHub gives each heading."""
-    tokens, seen = PARSER.parse(text), Counter[str]()
+@cache
+def read_anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub gives the headings of `page`."""
+    tokens, seen, anchors = PARSER.parse(page.read_text("utf-8")), Counter[str](), set[str]()
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             title = "".join(child.content for child in tokens[index + 1].children or ())
             anchor = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
-            yield f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor
+            anchors.add(f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor)
             seen[anchor] += 1
+    return anchors
 
 
 def find_broken_links(page: Path) -> Iterator[str]:
@@ -52,7 +55,7 @@ def find_broken_links(page: Path) -> Iterator[str]:
             continue
         name, _, anchor = target.partition("#")
         path = page.parent / name if name else page
-        if not path.exists() or (anchor and anchor not in list_anchors(path.read_text("utf-8"))):
+        if not path.exists() or (anchor and anchor not in read_anchors(path)):
             yield target
 
 
