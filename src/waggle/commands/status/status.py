@@ -268,7 +268,8 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
         location = f"also on {copies}" if copies else "only on this device"
         yield f"  entries {part.first}-{part.last}: {location}"
     if result.unsealed:
-        yield f"  {result.unsealed} not in git yet (`waggle sync` commits and pushes)"
+        uncommitted = format_count(result.unsealed, "entry")
+        yield f"  {uncommitted} not in git yet (`waggle sync` commits and pushes)"
     other_counts = [
         count for replica, count in result.admitted.items() if replica != result.replica
     ]
