@@ -30,6 +30,7 @@ from waggle.space import Runtime
 from waggle.space_handle import SpaceHandle
 from waggle.state.registry import FOLDS
 from waggle.store.identity import resolve_agent_fields
+from waggle.sync import session_wait
 from waggle.utils.sqlite import is_unwritable_error
 
 if TYPE_CHECKING:
@@ -239,12 +240,14 @@ class Space(Entries, MethodGroup):
     def token(self) -> str:
         """Return a session token for everything visible here now, including local writes."""
         with self.stored() as local_space:
-            return space.get_view_token(local_space)
+            return session_wait.get_view_token(local_space)
 
     def wait_for(self, token: str, seconds: float = 10.0) -> None:
         """Wait until the entries in `token` are visible here. Raise `behind` after `seconds`."""
         with self.stored() as local_space:
-            space.wait_for_token(local_space, token, seconds, system.monotonic_s, system.sleep_s)
+            session_wait.wait_for_token(
+                local_space, token, seconds, system.monotonic_s, system.sleep_s
+            )
 
     def follow(self) -> AsyncIterator[Entry]:
         """Yield each entry that is accepted after this call once, including local writes.
@@ -262,7 +265,7 @@ class Space(Entries, MethodGroup):
                 entries = local_space.get_accepted_entries().read_new_entries(seen)
             for entry in entries:
                 yield entry
-            await asyncio.sleep(space.POLL_INTERVAL_S)
+            await asyncio.sleep(session_wait.POLL_INTERVAL_S)
 
 
 _SPACES: WeakSet[Space] = WeakSet()
