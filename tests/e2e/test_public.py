@@ -79,7 +79,7 @@ def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None
         (workspace.repo_root / "src" / "old.py").unlink()
         commit = space.publish(path="src", by="ann").candidate.commit
         for path in ("tests", "..", "/etc/passwd"):
-            with pytest.raises(waggle.NotFoundError, match="nothing differs from the base at "):
+            with pytest.raises(waggle.NotFoundError, match=f"nothing under {path} differs"):
                 space.publish(path=path, by="ann")
     changed = workspace.git("diff", "--no-renames", "--name-status", "HEAD", str(commit)).split(
         "\n"
@@ -90,12 +90,12 @@ def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None
 def test_python_api_errors_explain_the_mistake(tmp_path: Path) -> None:
     subprocess.run(["git", "init", "-q", str(tmp_path)], check=True)
     with waggle.open(str(tmp_path), init=True) as space:
-        with pytest.raises(TypeError, match="task add takes no titel; it takes title"):
+        with pytest.raises(TypeError, match="task add does not accept titel; it accepts title"):
             space.task.add(titel="name the bees")  # type: ignore[call-arg]
         with pytest.raises(waggle.WaggleError) as caught:
             space.task.add("name the bees", priority=99)
         assert caught.value.code == "invalid"
-        with pytest.raises(AttributeError, match="no operation 'task dance'"):
+        with pytest.raises(AttributeError, match="no command 'task dance'"):
             space.task.dance()  # type: ignore[attr-defined]
 
 
