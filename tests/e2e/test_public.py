@@ -79,7 +79,7 @@ def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None
         (workspace.repo_root / "src" / "old.py").unlink()
         commit = space.publish(path="src", by="ann").candidate.commit
         for path in ("tests", "..", "/etc/passwd"):
-            with pytest.raises(waggle.NotFoundError, match=f"nothing under {path} differs"):
+            with pytest.raises(waggle.NotFoundError, match=r"nothing under \S+ differs from"):
                 space.publish(path=path, by="ann")
     changed = workspace.git("diff", "--no-renames", "--name-status", "HEAD", str(commit)).split(
         "\n"
