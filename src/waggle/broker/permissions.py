@@ -164,7 +164,7 @@ class BrokerContext(Context):
         *,
         cwd: str,
         key: str | None = None,
-        listen: EventListener = ignore_event,
+        on_event: EventListener = ignore_event,
         acting: str | None = None,
         **claimed: str | None,
     ) -> None:
@@ -172,7 +172,7 @@ class BrokerContext(Context):
         environ = {"WAGGLE_TASK": agent.task, "WAGGLE_RUN": agent.run}
         runtime = system.create_runtime()
         super().__init__(
-            cwd=cwd, environ=environ, runtime=runtime, space=agent.space, on_event=listen
+            cwd=cwd, environ=environ, runtime=runtime, space=agent.space, on_event=on_event
         )
         # Scope keys to this run, so that it cannot see what another agent wrote with the same key.
         self.key = None if key is None else f"race/{agent.task[:16]}/run/{agent.slot}/{key}"
@@ -469,5 +469,5 @@ class BrokerDispatcher(Dispatcher):
             cwd=self._agent.tree,
             acting=acting,
             key=key,
-            listen=on_event,
+            on_event=on_event,
         )

@@ -25,7 +25,7 @@ def test_operator_decision_overrides_every_rule(workspace: Workspace) -> None:
     workspace.json("ruling", task_id, worst, "--reason", "the only one that keeps the API")
     chosen = workspace.json("choose")
     assert (chosen["winner"]["id"], chosen["status"]) == (worst, "decided")
-    assert chosen["why"][0] == "ruling: the operator ruled: the only one that keeps the API"
+    assert chosen["why"][0] == "ruling: the operator chose it: the only one that keeps the API"
     assert workspace.json("choose", "--rule", "votes")["winner"]["id"] == worst
     output = workspace.waggle("choose").out
     assert "[decided]" in output

@@ -96,7 +96,11 @@ def test_work_is_counted(world: World, space: LocalSpace) -> None:
     assert result.fact_conflicts == 1
     assert result.agents == {"alive": 1, "left": 1}
     text = "\n".join(status.show(result))
-    for fragment in ("5 open, 3 ready, 1 claimed, 1 done", "1 candidate without yours", "1 fact"):
+    for fragment in (
+        "5 open, 3 ready, 1 claimed, 1 done",
+        "1 candidate without your vote",
+        "1 fact",
+    ):
         assert fragment in text
 
 
