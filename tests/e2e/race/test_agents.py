@@ -246,7 +246,7 @@ def test_failing_setup_is_reported_and_no_agent_runs(workspace: Workspace) -> No
     outcome = workspace.waggle("race", *args, "--json")
     error = outcome.result["error"]
     assert (outcome.status, error["code"]) == (10, "failed")
-    assert "exited with status 7, so no agent was started" in error["message"]
+    assert "exited with status 7; no agent was started" in error["message"]
     (output,) = [event for event in outcome.events if event["event"] == "output"]
     assert output["message"] == "no network"
     assert Path(output["log"]).read_text() == "no network\n"

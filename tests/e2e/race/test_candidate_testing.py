@@ -387,7 +387,7 @@ def test_files_that_agents_can_read_cannot_be_hidden_tests(workspace: Workspace)
     for directory, expected_text in (
         ("tests", "git tracks"),
         ("unseen.tmp", "ignores"),
-        ("none", "requires --exam-files DIR"),
+        ("none", "requires --hidden-test-dir DIR"),
     ):
         status, error = workspace.expect_error(
             "race", "go", "--agent", "true", "--exam", "true", "--exam-files", directory
