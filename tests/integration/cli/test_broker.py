@@ -646,7 +646,7 @@ def test_brokered_call_loads_only_the_client(race: BrokeredRace) -> None:
     assert ran.status == 0, ran
     imported = {line.rpartition("|")[2].strip() for line in ran.err.splitlines()}
     assert {name for name in imported if name.startswith("waggle")} == {
-        "waggle", "waggle.broker", "waggle.broker.client",
+        "waggle", "waggle.broker", "waggle.broker.client", "waggle.errors", "waggle.system",
     }  # fmt: skip
     assert imported.isdisjoint({"click", "json", "msgspec", "pygit2", "sqlite3"})
 

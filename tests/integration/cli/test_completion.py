@@ -113,9 +113,11 @@ def test_missing_or_corrupt_store_gives_no_completions(
     assert complete(workspace, "waggle show ") == []
 
 
-@pytest.mark.parametrize("request", ["", "zsh", "zsh_complete", "tcsh_source", "zsh_nonsense"])
-def test_malformed_completion_request_prints_nothing(workspace: Workspace, request: str) -> None:
-    result = workspace.waggle(env={COMPLETION_VARIABLE: request})
+@pytest.mark.parametrize("instruction", ["", "zsh", "zsh_complete", "tcsh_source", "zsh_nonsense"])
+def test_malformed_completion_request_prints_nothing(
+    workspace: Workspace, instruction: str
+) -> None:
+    result = workspace.waggle(env={COMPLETION_VARIABLE: instruction})
     assert result.status == 1
     assert result.out + result.err == ""
 
