@@ -119,7 +119,7 @@ def test_hints_name_tools_instead_of_commands(local_server: LocalServer) -> None
     )
     local_server.call("task_done", task=task)
     refused = local_server.expect_error("task_take", task=task)
-    assert refused["next"].startswith("Take another: `task_take`.")
+    assert refused["next"].startswith("Take another with `task_take`.")
     assert "waggle" not in refused["next"]
 
 
