@@ -139,14 +139,14 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     kill_process_tree(first)
     assert list_effect_states(devices.waggle("agent", "effects")) == [("deploy-1.4", "running")]
     restarted = devices.start("main", "up")
-    read_until(restarted, "deploy-1.4 may have happened")
+    assert "may have happened" in read_until(restarted, "deploy-1.4 was started by")
     kill_process_tree(restarted)
     assert list_effect_states(devices.waggle("agent", "effects")) == [("deploy-1.4", "in doubt")]
 
     backup = devices.start("backup", "up")
     read_until(backup, "synced")
     devices.offer_deploy("backup", after=1)
-    read_until(backup, "deploy-1.4 may have happened")
+    assert "may have happened" in read_until(backup, "deploy-1.4 was started by")
     devices.waggle("agent", "effects", "resolve", "deploy-1.4", "--not-done")
     read_until(backup, "deploy-1.4: done")
     backup.terminate()
