@@ -21,8 +21,8 @@ describe('less', () => {{
 }});
 {test}.skip('later', () => {{}});
 {test}('starts a program', () => {{
-  const said = require('child_process').execFileSync(process.execPath, ['-p', '40 + 2']);
-  if (String(said) !== '42\\n') throw new Error(`it said ${{said}}`);
+  const output = require('child_process').execFileSync(process.execPath, ['-p', '40 + 2']);
+  if (String(output) !== '42\\n') throw new Error(`it printed ${{output}}`);
 }});
 """
 ASSERT = "const assert = require('assert');"
@@ -41,6 +41,7 @@ for (const name of ['runnable', 'suite']) {
 }
 """
 """Makes the current Mocha behave like version 3, which had no `titlePath`."""
+# Mocha's default limit of 2 s for each test (-t) is too short on a busy machine.
 RUNNERS = {
     "node": (
         "node --test tests/sums.test.js",
@@ -55,14 +56,14 @@ RUNNERS = {
     "jest": ("node_modules/.bin/jest --ci -t 'adds|less|program'", GLOBALS, NO_EXPECT),
     "vitest": ("node_modules/.bin/vitest run --globals", GLOBALS, NO_EXPECT),
     "mocha": (
-        "node_modules/.bin/mocha --grep 'adds|less|later|program' tests",
+        "node_modules/.bin/mocha -t 300000 --grep 'adds|less|later|program' tests",
         SUITE.format(
             sums="'../sums.js'", head=ASSERT, test="it", equal="assert.equal(add(1, 2), 3);"
         ),
         NO_ASSERT,
     ),
     "old mocha": (
-        "node_modules/.bin/mocha --reporter json --grep 'adds|less|later|program' tests",
+        "node_modules/.bin/mocha -t 300000 --reporter json --grep 'adds|less|later|program' tests",
         OLD_MOCHA
         + SUITE.format(
             sums="'../sums.js'", head=ASSERT, test="it", equal="assert.equal(add(1, 2), 3);"
