@@ -43,7 +43,7 @@ def task(workspace: Workspace) -> str:
 
 def test_commands_are_completed(workspace: Workspace) -> None:
     first = {name.partition(" ")[0] for name in operation.COMMAND_NAMES}
-    assert set(complete(workspace, "waggle ")) == first
+    assert set(complete(workspace, "waggle ")) == {*first, "help"}
     assert complete(workspace, "waggle ta") == ["task", "tasks"]
     assert "take" in complete(workspace, "waggle task ")
     assert complete(workspace, "waggle members tr") == ["trust"]

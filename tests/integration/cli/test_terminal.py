@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import Workspace
 
+from waggle.cli import fast_parser
 from waggle.cli.main import main
-from waggle.commands import parameters
 from waggle.utils.text import escape_json_controls, replace_control_chars, sanitize_line
 
 EVIL = "\x1b[31mred\x1b]0;owned\x07 \x9b2J \u202ereversed\u2066 \r\nfake: line\x08\x7f\u2028x"
@@ -170,7 +170,7 @@ def test_internal_error_uses_standard_error_format(
     def raise_error(_name: str) -> None:
         raise ZeroDivisionError("nobody thought of that")
 
-    monkeypatch.setattr(parameters, "load_command", raise_error)
+    monkeypatch.setattr(fast_parser, "load_command", raise_error)
     assert main(["tasks", "--json"]) == 1
     captured = capfd.readouterr()
     (line,) = captured.out.splitlines()
