@@ -429,7 +429,7 @@ def test_worker_exits_when_nothing_can_land(queue_project: QueueProject) -> None
     queue_project.write({"a.txt": "mine"})
     ran = queue_project.work(*TEST, "--land")
     assert ran.result["landed"] == []
-    assert sum("nothing landed" in item.get("message", "") for item in ran.events) == 1
+    assert sum("Nothing landed" in item.get("message", "") for item in ran.events) == 1
     assert (queue_project.repo_root / "a.txt").read_text() == "mine"
 
 
