@@ -520,7 +520,7 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
     unusual.
     """
     forger, user = scene.create_forger(), scene.user
-    world = worlds.World(Random(1 + seed))
+    world = worlds.EntryGenerator(Random(1 + seed))
     for _ in range(60):
         world.step()
     for log in world.logs:  # the entries that the others refer to

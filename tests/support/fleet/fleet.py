@@ -184,9 +184,7 @@ class Device:
             tips = {oid: seq for oid, seq, _ in space.journal.get_tips("main", space.replica)}
             if head[0] and tips.get(oid or "") != head[0]:
                 details = f"remote{number} has {tips.get(oid or '', 0)} of {head[0]} entries"
-                raise InvariantError(
-                    "an incomplete sync exits with 0", f"{self.name}: {details}"
-                )
+                raise InvariantError("an incomplete sync exits with 0", f"{self.name}: {details}")
 
 
 class Fleet:

@@ -21,8 +21,8 @@ _SERIALIZED_CALL = re.compile(r"(\w+) ([^#]+)#([\w$]+)\((.*)\)", re.DOTALL)
 _ADDRESS = re.compile(r"\b0x[0-9a-fA-F]{6,}")
 
 
-class TestCall(Struct, frozen=True):
-    """A function call with literal arguments."""
+class TestCall(Struct, frozen=True, rename={"location": "place", "arguments": "given"}):
+    """A function call with literal arguments. The renamed fields are stored in question.json."""
 
     language: str
     location: str
