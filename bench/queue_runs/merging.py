@@ -93,7 +93,7 @@ def merge_with_waggle(directory: Path, base: str, results: Sequence[str]) -> str
     repository = find_repository(str(directory), {})
     merge_cache = MergeCache(repository)
     merge_cache.prefetch_diffs((base, result) for result in results)
-    tree, steps = merge_cache.open_tree(base), list[NewCommit]()
+    tree, steps = merge_cache.create_memory_tree(base), list[NewCommit]()
     for number, result in enumerate(results):
         changes = tree.merge(base, result)
         assert isinstance(changes, tuple), changes

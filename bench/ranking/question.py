@@ -162,7 +162,7 @@ class Workspace(Struct, frozen=True):
         asked = {n: TestCall("python", "tries", *item) for n, item in enumerate(calls)}
         where, logs = str(self.scratch / "run"), str(self.scratch)
         evaluated = asyncio.run(
-            differential.probe_candidate(self.test_env, commit, asked, (), where, logs)
+            differential.run_calls_on_candidate(self.test_env, commit, asked, (), where, logs)
         )
         return [evaluated.values.get(n, "") for n in asked]
 

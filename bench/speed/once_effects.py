@@ -115,7 +115,7 @@ def _make_etcd_baseline(address: str) -> Timer:
     connection, numbers = http.client.HTTPConnection(urlsplit(address).netloc), count()
     value = b64encode(
         effects.encode_effect(
-            effects.begin_attempt(
+            effects.build_next_attempt(
                 None,
                 command_digest="x" * 32,
                 run="x" * 16,

@@ -93,8 +93,9 @@ def _dispatch(arguments: Sequence[str]) -> int:
     if arguments[:1] == ["mcp"]:
         from waggle.mcp import stdio
 
-        if stdio.is_plain_invocation(arguments[1:]):
-            stdio.start_stdio_client()  # answers the client while the remaining modules load
+        if stdio.will_arguments_start_server(arguments[1:]):
+            # answers the client while the remaining modules load
+            stdio.start_serving_stdio_client()
     import waggle.cli.main
 
     return waggle.cli.main.main(arguments)

@@ -18,7 +18,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.private_refs import list_private_refs
 from waggle.git.subprocess_git import MissingObjectError, TooLargeError
-from waggle.log.chain import Head, Link, Refusal, make_initial_head, validate_lines
+from waggle.log.chain import Head, Link, Refusal, make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import Body
 from waggle.log.segment import CONTENT_DIR
 from waggle.log.statements import find_rejection_reason
@@ -141,7 +141,7 @@ class JournalTail:
         replica = self._journal.replica
         while self._next is not None:
             seq, entry_id, line = self._next
-            links, refusal = validate_lines(head, [line])
+            links, refusal = parse_lines_until_invalid(head, [line])
             if seq != head.seq + 1:
                 reason = f"the journal continues at {seq}, but the log in git ends at {head.seq}"
                 return self._report.add(replica, seq, reason)
@@ -203,7 +203,7 @@ class _Verifier:
     def run(self) -> Audit:
         self.journal.reload_replica()
         try:
-            refs, forks = self._read_refs()
+            refs, forks = self._read_log_and_fork_refs()
             tips = self._read_tips()
             own_replica = {self.journal.replica} if self.journal.get_head(self.space)[0] else set()
             for replica in sorted({*refs, *forks, *tips, *own_replica}):
@@ -218,7 +218,7 @@ class _Verifier:
             self.report.add("", 0, str(error))
         return self.report
 
-    def _read_refs(self) -> tuple[dict[str, str], dict[str, list[str]]]:
+    def _read_log_and_fork_refs(self) -> tuple[dict[str, str], dict[str, list[str]]]:
         """Return each replica's log ref, and the refs that keep the tips of forks."""
         refs: dict[str, str] = {}
         prefix = f"{LOG_REFS}/{self.space}/"
@@ -293,7 +293,7 @@ class _Verifier:
                 if tail is not None:
                     tail.compare_entry(link)
                 if link.envelope.kind == _CANDIDATE_KIND:
-                    self._check_candidate_content(replica, link, segment, parents)
+                    self._report_missing_candidate_content(replica, link, segment, parents)
             head = Head(links[-1].seq, links[-1].id, links[-1].envelope.at)
         return head
 
@@ -314,7 +314,7 @@ class _Verifier:
             except msgspec.DecodeError as error:
                 report.add(replica, link.seq, f"skipped, not a valid {kind}: {error}", "note")
             else:
-                self._check_trust_decision(replica, link.seq, value)
+                self._report_unaccepted_trust_decision(replica, link.seq, value)
         if msgspec.json.encode(msgspec.json.decode(link.line), order="sorted") != link.line:
             reason = (
                 "not canonical JSON (key order, whitespace or duplicate keys); the last "
@@ -322,15 +322,15 @@ class _Verifier:
             )
             report.add(replica, link.seq, reason, "note")
 
-    def _check_trust_decision(self, replica: str, seq: int, value: Body) -> None:
+    def _report_unaccepted_trust_decision(self, replica: str, seq: int, value: Body) -> None:
         """Report why a trust decision is not accepted on this device, if it is not."""
         if not isinstance(value, TrustDecision):
             return
-        reason = find_rejection_reason(value, value.said(self.space), self.operators)
+        reason = find_rejection_reason(value, value.get_bytes_to_sign(self.space), self.operators)
         if reason is not None:
             self.report.add(replica, seq, f"{value.KIND} is not accepted: {reason}", "note")
 
-    def _check_candidate_content(
+    def _report_missing_candidate_content(
         self, replica: str, link: Link, segment: str, parents: list[str]
     ) -> None:
         """Check that the files and the commit that a candidate refers to are present."""
@@ -352,25 +352,25 @@ class _Verifier:
         if commit not in parents:
             self.pending_commits[replica, commit] = link.seq
             return
-        self._check_commit_objects(replica, link.seq, commit)
+        self._report_missing_commit_objects(replica, link.seq, commit)
 
     def _check_late_commits(self, replica: str, parents: Sequence[str]) -> None:
         """Check the commits of earlier candidates that a later segment includes."""
         for commit in parents:
             seq = self.pending_commits.pop((replica, commit), None)
             if seq is not None:
-                self._check_commit_objects(replica, seq, commit)
+                self._report_missing_commit_objects(replica, seq, commit)
 
     def _report_unsent_commits(self) -> None:
         """Report candidate commits that no segment includes because their base is unpushed."""
         for (replica, commit), seq in self.pending_commits.items():
             if replica == self.journal.replica:
-                self._check_commit_objects(replica, seq, commit)
+                self._report_missing_commit_objects(replica, seq, commit)
             else:
                 reason = f"its commit {commit[:12]} is only on the device that created it"
                 self.report.add(replica, seq, reason, "note")
 
-    def _check_commit_objects(self, replica: str, seq: int, commit: str) -> None:
+    def _report_missing_commit_objects(self, replica: str, seq: int, commit: str) -> None:
         """Report a candidate's commit if it or its root tree is missing."""
         try:
             head = self.objects.read_bytes(commit, CONTENT_BYTES_HARD_MAX)
@@ -384,7 +384,7 @@ class _Verifier:
         """Report the forks that are proved only by gossip, not by segments."""
         reported = {fork.replica for fork in self.report.forks}
         for replica in sorted(
-            fork_proofs.list_proven_forks(self.journal, self.space).keys() - reported
+            fork_proofs.get_fork_seqs_by_replica(self.journal, self.space).keys() - reported
         ):
             log = (self.space, replica)
             proof = fork_proofs.load_proof(self.journal, log)
@@ -416,7 +416,7 @@ class _Verifier:
         """Report accepted entries that no fold could apply, except those known to be malformed."""
         reported = {(problem.replica, problem.seq) for problem in self.report.problems}
         for replica in self.view.get_accepted_heads():
-            for seq, reason in sorted(self.view.get_skipped(replica).items()):
+            for seq, reason in sorted(self.view.get_skip_reasons_by_seq(replica).items()):
                 if reason and (replica, seq) not in reported:
                     self.report.add(
                         replica, seq, f"skipped, because no fold can apply it: {reason}", "note"

@@ -34,7 +34,7 @@ def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:
         return rank_candidates(local_space, find_task(local_space.refresh_view(), task).id, rule)
 
 
-def _delegate_to_local_space(name: str) -> Any:  # noqa: ANN401 - each attribute has its own type
+def _build_local_space_property(name: str) -> Any:  # noqa: ANN401 - each attribute has its own type
     """Return a property that reads `name` from the local space and keeps that space open."""
     return property(lambda space: getattr(space.held_open(), name))
 
@@ -66,24 +66,24 @@ class Entries(ABC):
         with self.stored() as local_space:
             return local_space.append_all(drafts, by)
 
-    config = _delegate_to_local_space("config")
-    counted = _delegate_to_local_space("get_accepted_entries")
-    doubt_owner = _delegate_to_local_space("invalidate_owner")
-    find_logs = _delegate_to_local_space("discover_logs")
-    folding = _delegate_to_local_space("updater")
-    fresh = _delegate_to_local_space("refresh_view")
-    heard = _delegate_to_local_space("live_buffer")
-    journal = _delegate_to_local_space("journal")
-    objects = _delegate_to_local_space("objects")
-    outside = _delegate_to_local_space("runtime")
-    owner = _delegate_to_local_space("owner")
-    replica = _delegate_to_local_space("replica")
-    repository = _delegate_to_local_space("repository")
-    start_anew = _delegate_to_local_space("restart_as_new_replica")
-    store_dir = _delegate_to_local_space("store_dir")
-    suspects = _delegate_to_local_space("scan_for_secrets")
-    view = _delegate_to_local_space("view")
-    write = _delegate_to_local_space("write")
+    config = _build_local_space_property("config")
+    counted = _build_local_space_property("get_accepted_entries")
+    doubt_owner = _build_local_space_property("invalidate_owner")
+    find_logs = _build_local_space_property("discover_logs")
+    folding = _build_local_space_property("updater")
+    fresh = _build_local_space_property("refresh_view")
+    heard = _build_local_space_property("live_buffer")
+    journal = _build_local_space_property("journal")
+    objects = _build_local_space_property("objects")
+    outside = _build_local_space_property("runtime")
+    owner = _build_local_space_property("owner")
+    replica = _build_local_space_property("replica")
+    repository = _build_local_space_property("repository")
+    start_anew = _build_local_space_property("restart_as_new_replica")
+    store_dir = _build_local_space_property("store_dir")
+    suspects = _build_local_space_property("scan_for_secrets")
+    view = _build_local_space_property("view")
+    write = _build_local_space_property("write")
 
     @property
     def db(self) -> Any:  # noqa: ANN401 - a SQLite connection, rarely needed

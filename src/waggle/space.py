@@ -22,7 +22,7 @@ from waggle.log.entry import Agent, Body, encode_canonical, get_body_fields, val
 from waggle.log.line import encode_body, to_line_key
 from waggle.logstore.live_buffer import LiveBuffer
 from waggle.logstore.reader import DamagedLineError, LogReader
-from waggle.secretscan.local_values import LocalSecrets, is_plain_text
+from waggle.secretscan.local_values import LocalSecrets, is_line_of_ordinary_words
 from waggle.store import config, identity
 from waggle.store.identity import Identity
 from waggle.store.journal import ClockAheadError, Journal, PendingLine, Written
@@ -79,9 +79,9 @@ class _OpenSpaces:
         self.spaces: WeakSet[LocalSpace] = WeakSet()
         self.inherited = False
         if hasattr(os, "register_at_fork"):
-            os.register_at_fork(after_in_child=self._after_fork)
+            os.register_at_fork(after_in_child=self._mark_inherited_after_fork)
 
-    def _after_fork(self) -> None:
+    def _mark_inherited_after_fork(self) -> None:
         self.inherited = self.inherited or bool(self.spaces)
 
     def check_not_forked(self) -> None:
@@ -152,7 +152,7 @@ class LocalSpace:
         self.view.close()
         _OPEN_SPACES.spaces.discard(self)
 
-    def use_live_buffer(self, live_buffer: LiveBuffer) -> None:
+    def share_live_buffer_connection(self, live_buffer: LiveBuffer) -> None:
         """Read the live buffer through its writer's connection, which sees its own writes."""
         self.live_buffer.close()
         self.live_buffer = self.updater.reader.live_buffer = live_buffer
@@ -162,7 +162,7 @@ class LocalSpace:
         _OPEN_SPACES.spaces.discard(self)
         self.journal.defer_close()
         self.live_buffer.close()
-        self.view.defer_close()
+        self.view.keep_open_until_exit()
 
     def __enter__(self) -> Self:
         return self
@@ -252,20 +252,20 @@ class LocalSpace:
         """
         author = by.fields()
         pending = [self._encode_draft(draft, author) for draft in drafts]
-        local_secrets = self._local_secrets.get_values()
+        local_secrets = self._local_secrets.get_variable_names_by_secret()
         for draft, item in zip(drafts, pending, strict=True):
             self._quarantine_if_secret(draft, item, local_secrets)
             if not draft.with_past:
-                item.commits = self._withhold_unpushed(draft.commits)
+                item.commits = self._filter_publishable_commits(draft.commits)
         return self.write(pending)
 
-    def _withhold_unpushed(self, commits: Sequence[str]) -> Sequence[str]:
+    def _filter_publishable_commits(self, commits: Sequence[str]) -> Sequence[str]:
         """Return the commits that can be published without also publishing unpushed ancestors."""
         if not commits or self.config.unpushed == "publish":
             return commits
         from waggle.store import unpushed
 
-        return unpushed.withhold_unpushed(self.objects, self.name, commits)
+        return unpushed.withhold_and_list_publishable(self.objects, self.name, commits)
 
     def write(self, pending: Sequence[PendingLine]) -> list[Written]:
         """Append encoded lines that the caller has validated and scanned for secrets."""
@@ -276,7 +276,7 @@ class LocalSpace:
         try:
             written = self._append_to_journal(pending)
         except ClockAheadError:
-            self._abandon_future_log()
+            self._switch_replica_if_log_in_future()
             written = self._append_to_journal(pending)
         self.last_written = written[-1] if written and written[-1].fresh else self.last_written
         if (
@@ -306,7 +306,9 @@ class LocalSpace:
         """Return the suspected secrets in `text`, including this device's own secret values."""
         from waggle.secretscan.scanner import scan_text
 
-        return scan_text(text, location=place, local_secrets=self._local_secrets.get_values())
+        return scan_text(
+            text, location=place, local_secrets=self._local_secrets.get_variable_names_by_secret()
+        )
 
     def _quarantine_if_secret(
         self, draft: Draft, item: PendingLine, local_secrets: Mapping[str, str]
@@ -314,7 +316,7 @@ class LocalSpace:
         texts = [
             field
             for field in _iter_free_texts(draft.body)
-            if local_secrets or not is_plain_text(field[1])
+            if local_secrets or not is_line_of_ordinary_words(field[1])
         ]
         if not (texts or local_secrets or draft.diff or draft.content):
             return
@@ -341,19 +343,19 @@ class LocalSpace:
             oid = quarantine.quarantine_entry(
                 self.objects, self.name, item, findings, self.replica, self.runtime.now_ms()
             )
-            raise quarantine.make_quarantine_error(oid, findings)
+            raise quarantine.make_suspected_secret_error(oid, findings)
 
     def release_quarantined(self, prefix: str) -> Written:
         """Append a quarantined entry unchanged, after the operator has reviewed it."""
         from waggle.store import quarantine
 
         oid, pending = quarantine.load_quarantined(self.objects, self.name, prefix)
-        pending.commits = self._withhold_unpushed(pending.commits)
+        pending.commits = self._filter_publishable_commits(pending.commits)
         written = self.write([pending])[0]
         quarantine.delete_quarantined(self.objects, self.name, oid)
         return written
 
-    def _abandon_future_log(self) -> None:
+    def _switch_replica_if_log_in_future(self) -> None:
         """Switch to a new replica if this log is ahead of the wall clock by more than the drift."""
         with hold_lock(self.store_dir, "seal"):
             latest = max(
@@ -463,7 +465,7 @@ class LocalSpace:
         self.refresh_view()
         return self.updater.accepted
 
-    def count_entries(self) -> tuple[dict[str, int], dict[str, int]]:
+    def count_accepted_and_unaccepted(self) -> tuple[dict[str, int], dict[str, int]]:
         """Count the accepted entries, and the verified but unaccepted ones, by replica."""
         accepted = {
             replica: head.seq for replica, head in sorted(self.view.get_accepted_heads().items())

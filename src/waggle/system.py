@@ -29,7 +29,7 @@ def sleep_s(seconds: float) -> None:
     time.sleep(seconds)
 
 
-def format_clock_time() -> str:
+def format_current_time() -> str:
     return time.strftime("%H:%M:%S")
 
 

@@ -18,7 +18,7 @@ from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount, list_admitted_ids
 from tests.support.properties.worlds import SPACE, EntryGenerator, Log, decode_entries
 
-from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.chain import make_initial_head, parse_lines_until_invalid
 from waggle.ranking.projection import RANKING_FOLD
 from waggle.space import LocalSpace
 from waggle.store import config
@@ -65,7 +65,10 @@ def compute_expected_lines(scenario: Scenario, now_ms: int) -> dict[str, list[by
     lines = {}
     for replica in {log.replica for log in scenario.logs}:
         logs = [log for log in scenario.logs if log.replica == replica]
-        links = [validate_lines(make_initial_head(SPACE, replica), log.lines)[0] for log in logs]
+        links = [
+            parse_lines_until_invalid(make_initial_head(SPACE, replica), log.lines)[0]
+            for log in logs
+        ]
         ids = list_admitted_ids(
             [[(link.id, link.envelope.at) for link in item] for item in links],
             [item for item in scenario.decisions if item.replica == replica],
@@ -107,7 +110,10 @@ def test_same_entries_are_admitted_in_any_arrival_order(seed: int, world: World)
     assert len({str(digest) for digest in digests}) == 1
     entries = [entry for replica, some in lines.items() for entry in decode_entries(replica, some)]
     votes = Recount(entries, scenario.rulings).vote_rows()
-    assert item.space.refresh_view().execute(RANKING_FOLD.digests["vote"]).fetchall() == votes
+    assert (
+        item.space.refresh_view().execute(RANKING_FOLD.digest_queries_by_table["vote"]).fetchall()
+        == votes
+    )
 
 
 def test_scenarios_cover_every_reason_for_not_admitting_entries() -> None:

@@ -32,7 +32,7 @@ INDEXED_TERMS_SQL = """SELECT v.term, v.col, v.offset, f.id, r.subject, r.attrib
 
 def dump_tables(view: View) -> dict[str, list[tuple[object, ...]]]:
     """Return everything that the folds wrote, without row numbers that depend on order."""
-    queries = {name: sql for fold in FOLDS for name, sql in fold.digests.items()}
+    queries = {name: sql for fold in FOLDS for name, sql in fold.digest_queries_by_table.items()}
     queries |= {"name": "SELECT text FROM name ORDER BY text", "fact_index": INDEXED_TERMS_SQL}
     return {name: view.db.execute(sql).fetchall() for name, sql in queries.items()}
 

@@ -66,7 +66,7 @@ def read_ballots(view: View) -> list[Ballot]:
 
 
 def read_rows(view: View, table: str) -> list[tuple[object, ...]]:
-    return view.db.execute(RANKING_FOLD.digests[table]).fetchall()
+    return view.db.execute(RANKING_FOLD.digest_queries_by_table[table]).fetchall()
 
 
 @pytest.mark.parametrize(

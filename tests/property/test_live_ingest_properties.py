@@ -112,7 +112,7 @@ def test_honest_writer_yields_prefix_and_no_fork_proof(
             writer.commit_through(world, space, last)
             committed = last
         elif action in {"git", "trim"}:
-            assert ingester.trim_buffer(writer.replica) is None
+            assert ingester.drop_lines_already_in_git(writer.replica) is None
         else:
             outcome = ingester.ingest_message(
                 corrupt_message(writer.make_message(first, last), action)
@@ -133,9 +133,9 @@ def test_honest_writer_yields_prefix_and_no_fork_proof(
             assert end >= before
             assert get_buffered_end(other, writer, committed) in {end, committed}
     ingester.ingest_message(writer.make_message(1, LINES))
-    assert ingester.trim_buffer(writer.replica) is None
+    assert ingester.drop_lines_already_in_git(writer.replica) is None
     assert max(get_buffered_end(other, writer, committed), committed) == LINES
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
     other.close()
 
 
@@ -245,6 +245,6 @@ def test_corrupt_file_yields_prefix_and_no_fork_proof(
     reader.close()
     for part in [*ranges, *ranges]:
         assert ingester.ingest_message(writer.make_message(*part)).status != "forked"
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
     ingester.close()
     os.remove(ingester.path)

@@ -216,7 +216,7 @@ def test_answers_grade_values_and_list_unevaluated_calls(world: GeneratedWorld, 
                     ) == sorted(
                         call for call in answered if (log.replica, entry.id, call) not in tried
                     )
-        graded = tiebreak.grade_values(
+        graded = tiebreak.grade_values_against_answers(
             view.db, dict(view.db.execute("SELECT n, task FROM candidate"))
         )
         for number, result in view.db.execute("SELECT n, id FROM candidate"):

@@ -36,7 +36,8 @@ def test_any_arrival_order_gives_the_same_view(seed: int, world: World) -> None:
     }
     recount = Recount(generated.entries, generated.valid_rulings)
     assert (
-        first.refresh_view().execute(RANKING_FOLD.digests["vote"]).fetchall() == recount.vote_rows()
+        first.refresh_view().execute(RANKING_FOLD.digest_queries_by_table["vote"]).fetchall()
+        == recount.vote_rows()
     )
     before = first.compute_digest()
     first.rebuild_view()

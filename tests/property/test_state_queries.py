@@ -130,7 +130,7 @@ def test_costs_include_everything_that_ended_since_a_time(
                 if timestamp_to_millis(entry.at) >= since_ms
                 and (not replicas or entry.replica in replicas)
             ]
-            assert costs.compute_spend_since(view.db, since_ms, replicas) == sum(amounts)
+            assert costs.sum_spend_microusd_since(view.db, since_ms, replicas) == sum(amounts)
 
 
 @given(worlds(TaskAdd, RunPlan, RunEnd), SEEDS)
@@ -149,9 +149,9 @@ def test_races_are_found_by_their_runs(world: GeneratedWorld, seed: int) -> None
                     for run, entry in first.items()
                     if run[0] == replica and run in ended and entry.at <= at <= ended[run].at
                 ]
-                found = runs.find_race_task(view.db, f"{replica}/ann", at)
+                found = runs.find_task_writer_was_racing_on(view.db, f"{replica}/ann", at)
                 assert found == (max(during)[1] if during else None)
-                assert runs.find_race_task(view.db, f"{replica}/nobody", at) is None
+                assert runs.find_task_writer_was_racing_on(view.db, f"{replica}/nobody", at) is None
         tried = runs.list_worker_runs(view.db)
         assert [(item.replica, item.task, item.slot, item.stood_on) for item in tried] == [
             (*run, entry.body.on)
@@ -199,7 +199,7 @@ def test_effect_requests_approvals_and_ends_are_listed_in_order(
         ]
         approvals = select_entries(world.entries, EffectApproval)
         for request in {body.request for _, body in approvals}:
-            assert effects.list_approvals(view.db, request) == [
+            assert effects.list_unverified_decisions(view.db, request) == [
                 body
                 for _, body in sorted(approvals, key=lambda item: item[0].id)
                 if body.request == request
@@ -298,7 +298,7 @@ def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, see
         for candidate in offered | {
             entry.id for entry, _ in select_entries(world.entries, Candidate)
         }:
-            assert file_saves.has_offers(view.db, candidate) == (candidate in offered)
+            assert file_saves.has_candidate_file_edits(view.db, candidate) == (candidate in offered)
 
 
 @given(worlds(TaskAdd, TaskEdit, TaskEdit), SEEDS)
@@ -315,11 +315,11 @@ def test_tasks_are_found_by_their_current_fields(world: GeneratedWorld, seed: in
         ]
         newest = sorted(shown, key=lambda item: item.at, reverse=True)
         titles = {item.id: item.body.title for item in newest if item.state == "open"}
-        offered = task_lists.list_completions(view.db, "", len(shown))
+        offered = task_lists.list_open_tasks_matching_prefix(view.db, "", len(shown))
         assert dict(offered) == titles
         for item in shown:
             begin = item.id[:8]
-            assert task_lists.list_completions(view.db, begin, 1) == [
+            assert task_lists.list_open_tasks_matching_prefix(view.db, begin, 1) == [
                 (task, title) for task, title in titles.items() if task.startswith(begin)
             ]
 

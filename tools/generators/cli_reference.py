@@ -115,7 +115,7 @@ def _format_parameters(parameters: Iterable[Parameter]) -> str:
 def _format_command(operation: AnyOperation) -> Iterator[str]:
     """Yield the paragraphs of a command's section."""
     yield f"### waggle {operation.name}"
-    yield from operation.paragraphs
+    yield from operation.help_paragraphs
     yield f"    {operation.example}"
     if parameters := list_request_parameters(operation):
         yield _format_parameters(parameters)

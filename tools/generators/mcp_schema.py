@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from waggle.mcp.dispatch import describe_tool
+from waggle.mcp.dispatch import build_tool_definition
 from waggle.mcp.tools import INSTRUCTIONS, load_all_tools
 
 
@@ -13,6 +13,6 @@ def generate_schema_cache() -> str:
     document = {
         "comment": "Written by `make generate` from the commands; do not edit.",
         "instructions": INSTRUCTIONS,
-        "tools": [*map(describe_tool, load_all_tools())],
+        "tools": [*map(build_tool_definition, load_all_tools())],
     }
     return json.dumps(document, ensure_ascii=False, separators=(",", ":")) + "\n"

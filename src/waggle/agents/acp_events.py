@@ -28,7 +28,7 @@ _ERROR_REPLY = re.compile(
 """Matches a final message that reports a model error although the turn ended normally."""
 
 
-def parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def apply_event_to_reader(reader: TranscriptReader, event: Event) -> str | None:
     """Apply `event` to `reader`, and return the agent's current activity if it reports one."""
     kind = event["type"]
     if kind == "session":
@@ -53,7 +53,7 @@ def _record_usage(reader: TranscriptReader, event: Event) -> None:
 
     A resumed conversation reports its total cost, which includes earlier turns.
     """
-    reader.record_unnamed_step_usage(
+    reader.record_step_usage_without_id(
         event["tokens"], None if event["in_all"] else event["microusd"]
     )
     if event["in_all"] and event["microusd"]:

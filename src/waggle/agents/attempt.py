@@ -16,7 +16,7 @@ from waggle.agents.checkpointer import Checkpointer, NotSavedError
 from waggle.agents.conversation import Conversation
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
-from waggle.agents.launcher import build_start, build_variables
+from waggle.agents.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
 from waggle.agents.session_files import supplement_summary
@@ -25,8 +25,8 @@ from waggle.agents.submission import (
     DeliveryResult,
     Publish,
     Submission,
-    describe_unfinished,
     format_exit_status,
+    format_unfinished_reason,
 )
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
@@ -39,7 +39,7 @@ from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
-from waggle.testrunner.checkout import count_removed_tests
+from waggle.testrunner.checkout import count_removed_test_files
 from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.text import format_count, format_truncated_list
@@ -154,7 +154,7 @@ class AttemptRunner:
 
     # --- Preparation ----------------------------------------------------------------------- -
 
-    async def prepare_worktree(self) -> Worktree:
+    async def get_or_create_worktree(self) -> Worktree:
         """Return the run's existing worktree, or create one from the last checkpoint."""
         if process.kill_orphans(self.pid_file):
             self._emit(
@@ -203,19 +203,21 @@ class AttemptRunner:
             else:  # the race was killed after the agent exited and before that was logged
                 await self.checkpointer.save_final(tree)
                 if process_end is not None:
-                    self.conversation.reader = await asyncio.to_thread(self.conversation.replay_log)
+                    self.conversation.reader = await asyncio.to_thread(
+                        self.conversation.build_reader_from_log
+                    )
                 process_end = process_end or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
         except NotSavedError:  # keep the directory so that a resumed race can try again
             uncaptured_files.mark_unsaved(self.directory)
             raise
         except WaggleError as error:
-            if is_interrupt(error):
+            if was_git_killed_by_signal(error):
                 raise
             self._record_run_end("crashed", process_end, f"{error.message}. {error.next_step}")
             await self._save_session(tree)
         else:
             await self._save_session(tree)  # first, since an answer may follow immediately
-            await self._conclude(tree, process_end)
+            await self._collect_work_and_end_run(tree, process_end)
         if self.keep_reason is None and not uncaptured_files.read_uncaptured_work(self.directory):
             await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
         process.remove_pid_file(self.pid_file)
@@ -225,7 +227,7 @@ class AttemptRunner:
         session_dir = get_session_dir(self.space, self.task.id, self.run)
         await asyncio.to_thread(sessions.save_session, self.command.client, tree, session_dir)
 
-    def _save_outcome(self, process_end: ProcessEnd) -> ProcessEnd:
+    def _save_process_end(self, process_end: ProcessEnd) -> ProcessEnd:
         """Save how the agent exited until the log records it, so that it never runs twice."""
         write_private_file(self.outcome_path, msgspec.json.encode(process_end).decode())
         return process_end
@@ -234,7 +236,7 @@ class AttemptRunner:
         """Run the agent, and start over if its client cannot resume the conversation."""
         process_end = await self._run_client(tree, restart=False)
         has_failed = process_end.exit and not (self.is_stopped or process_end.timed_out)
-        if has_failed and self.conversation.is_lost():
+        if has_failed and self.conversation.has_failed_to_resume():
             self._emit(
                 "warning",
                 message="the client could not resume the conversation; starting a new one",
@@ -244,7 +246,7 @@ class AttemptRunner:
         return process_end
 
     async def _run_client(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
-        start, stdin = await asyncio.to_thread(self._prepare_launch, tree, restart=restart)
+        start, stdin = await asyncio.to_thread(self._build_start_and_stdin, tree, restart=restart)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
         agent_process = await process.start_process(
             start.argv,
@@ -269,22 +271,24 @@ class AttemptRunner:
             outcome = await process.wait_for_process(
                 agent_process, self.options.timeout_s, self.pid_file, self.log_path
             )
-            return self._save_outcome(outcome)
+            return self._save_process_end(outcome)
         finally:
             # This also runs when the operator stops the race: the agent's work so far is saved, and
             # a resumed race continues from it.
             exited.set()
             await asyncio.shield(asyncio.gather(checkpoint_task, output_task))
-            await asyncio.to_thread(self.race_context.logins.detach_home, tree.home)
+            await asyncio.to_thread(self.race_context.logins.sync_and_untrack_home, tree.home)
 
-    def _prepare_launch(self, tree: Worktree, *, restart: bool) -> tuple[ProgramStart, bytes]:
+    def _build_start_and_stdin(
+        self, tree: Worktree, *, restart: bool
+    ) -> tuple[ProgramStart, bytes]:
         """Return how to start the client in `tree`, and its standard input."""
         test_env = self.race_context.test_env
         prompt = self.conversation.prepare(
             tree, self.prompt, restart=restart, own_home=test_env.sandbox.is_confined
         )
         home = test_env.sandbox.get_home_dir(tree)
-        return build_start(
+        return build_program_start_and_stdin(
             test_env,
             self.race_context.logins,
             tree,
@@ -292,13 +296,13 @@ class AttemptRunner:
             self.task,
             prompt=prompt,
             session=self.conversation.session_id,
-            variables=build_variables(self.space.name, self.run, self.by, self.prompt, home),
+            variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
         )
 
     # --- Finishing the run ----------------------------------------------------------------- -
 
-    async def _conclude(self, tree: Worktree, process_end: ProcessEnd) -> None:
+    async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = supplement_summary(
             self.conversation.reader.finish(process_end.exit), self.command.client, tree.home
         )
@@ -334,14 +338,14 @@ class AttemptRunner:
                 f"made no changes{uncaptured_suffix if self.uncaptured else message_suffix}",
             )
             return
-        await self._submit(
+        await self._publish_and_end_run(
             full_commit,
             await asyncio.to_thread(self._build_claims, tree, report),
             status,
             process_end,
         )
 
-    async def _submit(
+    async def _publish_and_end_run(
         self, full_commit: str, claims: Claims, status: EndStatus, process_end: ProcessEnd
     ) -> None:
         """Publish `full_commit` without its oversized files, and finish the run."""
@@ -365,7 +369,7 @@ class AttemptRunner:
                 claims=claims,
                 flags=tuple(flags),
                 origin=origin,
-                unfinished=describe_unfinished(status, process_end.exit),
+                unfinished=format_unfinished_reason(status, process_end.exit),
                 question=self._question,
             )
             delivered = await self._publish(submission)
@@ -419,7 +423,9 @@ class AttemptRunner:
         """
         repository, limit = self.space.repository, self.space.config.content_bytes_max
         oversized = commits.find_oversized_files(repository, self.base, commit, limit)
-        reduced_commit = commits.revert_paths(repository, self.base, commit, oversized)
+        reduced_commit = commits.commit_with_paths_reverted(
+            repository, self.base, commit, oversized
+        )
         return (
             (reduced_commit, oversized)
             if oversized and self._has_changes(reduced_commit)
@@ -469,7 +475,7 @@ class AttemptRunner:
                 "has Git LFS files that must be pushed from this device: "
                 f"{_format_paths(local_lfs_files)}"
             )
-        if removed_count := count_removed_tests(repository, self.base, commit):
+        if removed_count := count_removed_test_files(repository, self.base, commit):
             flags.append(f"removes {format_count(removed_count, 'test file')}")
         if self.race_context.brokers.has_seen_candidates(self.run):
             flags.append("the agent saw other candidates")
@@ -502,7 +508,7 @@ class AttemptRunner:
         if status == "stopped":
             return ""
         message = self._read_final_message()
-        question = final_message.clean_text(report.question or "")
+        question = final_message.strip_terminal_controls(report.question or "")
         question = question or final_message.find_marked_question(message)
         if question or status != "done":
             return question
@@ -516,7 +522,7 @@ class AttemptRunner:
         text = (report.message or "").strip()
         text = text or final_message.find_commit_message(self._read_final_message())
         text = text or read_agent_message(self.space.repository, tree, self.base)
-        message = reports.prepare_commit_message(self.space, text) if text else ""
+        message = reports.sanitize_commit_message(self.space, text) if text else ""
         if message is None:
             self._emit(
                 "warning", message="dropped the commit message because it may contain a secret"
@@ -579,7 +585,7 @@ class AttemptRunner:
         )
 
 
-def is_interrupt(error: WaggleError) -> bool:
+def was_git_killed_by_signal(error: WaggleError) -> bool:
     """Return whether a signal killed git. A terminal sends Ctrl-C to both git and the race."""
     return isinstance(error, GitFailedError) and error.status < 0
 

@@ -184,7 +184,7 @@ def _parse_gemini_event(reader: TranscriptReader, event: Event) -> str | None:
         models = stats.get("models") or {}
         if models and stats.get("total_tokens"):
             reader.update_summary(model=max(models, key=lambda name: models[name]["total_tokens"]))
-            reader.record_unnamed_step_usage(stats["total_tokens"])
+            reader.record_step_usage_without_id(stats["total_tokens"])
         if event.get("error"):
             return reader.record_error(_strip_error_brackets(event["error"]["message"]), None)
     return None
@@ -230,11 +230,11 @@ def parse_aider_line(reader: TranscriptReader, text: str) -> None:
         for number, thousands in (("sent", "k"), ("got", "g"))
     )
     cost = _dollars_to_microusd(float(match["cost"])) if match["cost"] else None
-    reader.record_unnamed_step_usage(tokens, cost)
+    reader.record_step_usage_without_id(tokens, cost)
 
 
 EVENT_PARSERS: Mapping[str, Callable[[TranscriptReader, Event], str | None]] = {
-    "acp": acp_events.parse_event,
+    "acp": acp_events.apply_event_to_reader,
     "claude": _parse_claude_event,
     "codex": _parse_codex_event,
     "copilot": _parse_copilot_event,

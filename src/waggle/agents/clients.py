@@ -118,7 +118,7 @@ class Launch(msgspec.Struct, frozen=True, kw_only=True):
     env: dict[str, str]
 
 
-def _build_claude_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+def _build_claude_allow_tests_args(tests: Sequence[str]) -> tuple[str, ...]:
     """Return the arguments that let Claude Code run `tests`.
 
     It reads only the last `--settings` option, and checks each command of a pipeline separately.
@@ -132,13 +132,13 @@ def _build_claude_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
     return ("--settings", json.dumps({"permissions": {"allow": rules}}, ensure_ascii=False))
 
 
-def _build_copilot_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+def _build_copilot_allow_tests_args(tests: Sequence[str]) -> tuple[str, ...]:
     """Return the arguments that let Copilot run the programs in `tests`, with any arguments."""
     programs = (get_program_name(part) for test in tests for part in split_shell_commands(test))
     return tuple(f"--allow-tool=shell({name})" for name in dict.fromkeys(programs) if name)
 
 
-def _build_gemini_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+def _build_gemini_allow_tests_args(tests: Sequence[str]) -> tuple[str, ...]:
     """Return the arguments that let Gemini CLI or Qwen Code run `tests`.
 
     They allow commands by prefix. A comma ends an entry, and redirections are never allowed.
@@ -183,7 +183,7 @@ CLIENTS: tuple[Client, ...] = (
         base_args=("-p", "--output-format", "stream-json", "--verbose"),
         sandboxed_args=("--dangerously-skip-permissions",),
         unsandboxed_args=("--permission-mode", "acceptEdits"),
-        allow_args=_build_claude_allow_args,
+        allow_args=_build_claude_allow_tests_args,
         resume_args=("--resume", SESSION_PLACEHOLDER),
         command_prefixes="/",
         key_pattern="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
@@ -212,7 +212,7 @@ CLIENTS: tuple[Client, ...] = (
         base_args=("--no-ask-user", "--output-format", "json"),
         sandboxed_args=("--allow-all-tools", "--allow-all-paths"),
         unsandboxed_args=("--allow-tool=write",),
-        allow_args=_build_copilot_allow_args,
+        allow_args=_build_copilot_allow_tests_args,
         resume_args=(f"--resume={SESSION_PLACEHOLDER}",),
         key_pattern="COPILOT_|GH_TOKEN$|GITHUB_TOKEN$",
         source="https://docs.github.com/en/copilot/how-tos/copilot-cli/automate-copilot-cli/run-cli-programmatically",
@@ -241,7 +241,7 @@ CLIENTS: tuple[Client, ...] = (
         base_args=("--skip-trust", "--output-format", "stream-json"),
         sandboxed_args=("--yolo",),
         unsandboxed_args=("--approval-mode", "auto_edit"),
-        allow_args=_build_gemini_allow_args,
+        allow_args=_build_gemini_allow_tests_args,
         resume_args=("--resume", SESSION_PLACEHOLDER),
         command_prefixes="/",
         key_pattern="GEMINI_|GOOGLE_",
@@ -269,7 +269,7 @@ CLIENTS: tuple[Client, ...] = (
         base_args=("--output-format", "stream-json"),
         sandboxed_args=("--yolo",),
         unsandboxed_args=("--approval-mode", "auto-edit"),
-        allow_args=_build_gemini_allow_args,
+        allow_args=_build_gemini_allow_tests_args,
         resume_args=("--resume", SESSION_PLACEHOLDER),
         command_prefixes="/",
         source="https://qwenlm.github.io/qwen-code-docs/en/users/features/headless",

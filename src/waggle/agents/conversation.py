@@ -50,7 +50,7 @@ class Conversation:
         `restart` begins a new conversation with `prompt`. `own_home` says whether the agent has its
         own home directory.
         """
-        before = TranscriptSummary() if restart else self.replay_log().summary
+        before = TranscriptSummary() if restart else self.build_reader_from_log().summary
         self.session_id, earlier = before.session, self._earlier
         if restart:
             self.billed = before
@@ -61,7 +61,7 @@ class Conversation:
         self.reader, self._tokens_at_start = self._create_reader(before), before.tokens
         return earlier.message if earlier is not None and self.session_id else prompt
 
-    def replay_log(self) -> PassCountReader:
+    def build_reader_from_log(self) -> PassCountReader:
         """Return a reader that has read what this run printed before it was paused or killed."""
         reader, earlier = self._create_reader(TranscriptSummary()), self._earlier
         if os.path.exists(self._log_path):
@@ -74,7 +74,7 @@ class Conversation:
             reader.replay_log(self._log_path)
         return reader
 
-    def is_lost(self) -> bool:
+    def has_failed_to_resume(self) -> bool:
         """Return whether a client that has failed was unable to resume the conversation.
 
         That is assumed if it never reached its model and gave no known reason.

@@ -173,7 +173,7 @@ Each maps to the variable and to the path within the directory that it names. Th
 """
 
 
-def drop_location_overrides(environ: Mapping[str, str]) -> dict[str, str]:
+def drop_config_dir_env_vars(environ: Mapping[str, str]) -> dict[str, str]:
     """Return `environ` without the variables that move a client's settings out of its home."""
     override_variables = {variable for variable, _ in _LOCATION_OVERRIDES.values()}
     return {name: value for name, value in environ.items() if name not in override_variables}
@@ -253,7 +253,7 @@ class LoginManager:
         self._keyring_tokens: dict[str | None, str] = {}
         self._lock = threading.Lock()
 
-    def attach_home(self, client: str | None, home: str) -> None:
+    def copy_and_track_login(self, client: str | None, home: str) -> None:
         """Copy the client's settings and login into a run's `home`, and track the login."""
         client_home = CLIENT_HOMES.get(client or "")
         if client_home is None or os.path.realpath(home) == os.path.realpath(self.home):
@@ -323,7 +323,7 @@ class LoginManager:
         except OSError:  # the client stores it elsewhere, or the user is not logged in
             return None
 
-    def detach_home(self, home: str) -> None:
+    def sync_and_untrack_home(self, home: str) -> None:
         """Sync the logins once more, and stop tracking a run's `home`."""
         self.sync_logins()
         with self._lock:

@@ -51,25 +51,27 @@ def find_authoring_run(space: LocalSpace, task: str, candidate: str) -> Run | No
     )
 
 
-def plan_run_start(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
+def build_prompt_and_earlier_work(
+    space: LocalSpace, task: Task, run: Run
+) -> tuple[str, EarlierWork | None]:
     """Return the prompt for a new conversation, and the earlier work that `run` continues.
 
     The earlier work is None for a first attempt, which follows neither comments nor an answer.
     """
-    chain = resume.trace_questions(space, run)
+    chain = resume.list_questions_leading_to_run(space, run)
     if not chain:
-        return _plan_start_from_comments(space, task, run)
-    prompt, first = _plan_start_from_comments(space, task, chain[0][0])
+        return _build_prompt_and_work_from_review(space, task, run)
+    prompt, first = _build_prompt_and_work_from_review(space, task, chain[0][0])
     candidate_ids = [first.candidate if first else None, *(asker.candidate for asker, _ in chain)]
     candidate = next(filter(None, reversed(candidate_ids)), None)
     commit = candidates.get_origin(space.refresh_view(), candidate).commit if candidate else None
     # Only its own questions: those of other agents in the race would reveal their work.
     questions = [question for _, question in chain]
-    earlier = resume.plan_race_resumption(space, run, questions[-1], candidate, commit)
+    earlier = resume.build_earlier_work_for_race(space, run, questions[-1], candidate, commit)
     return prompt + resume.format_answers(questions), earlier
 
 
-def _plan_start_from_comments(
+def _build_prompt_and_work_from_review(
     space: LocalSpace, task: Task, run: Run
 ) -> tuple[str, EarlierWork | None]:
     task_prompt = prompts.load_prompt_with_note(space, task)

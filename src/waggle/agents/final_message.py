@@ -74,7 +74,7 @@ class FinalMessage:
         self._message = ""
         self._is_open = False
 
-    def add_lines(self, lines: Sequence[bytes]) -> None:
+    def add_plain_output_lines(self, lines: Sequence[bytes]) -> None:
         """Keep the `lines` of output that are not events."""
         for line in lines[-PLAIN_LINES_MAX:]:
             if not (self._has_events and line.startswith(b"{")):
@@ -95,10 +95,10 @@ class FinalMessage:
         text = self._message or b"\n".join(self._lines).decode(errors="replace")
         if self._output_format == "aider":  # it prints its usage after each reply
             text = _AIDER_USAGE.split(text)[-2:][0]
-        return clean_text(text[-MESSAGE_CHARS_MAX:])
+        return strip_terminal_controls(text[-MESSAGE_CHARS_MAX:])
 
 
-def clean_text(text: str) -> str:
+def strip_terminal_controls(text: str) -> str:
     """Return `text` with its line breaks, but without anything that could control a terminal."""
     lines = _ANSI_ESCAPE.sub("", text).splitlines()
     return "\n".join(replace_control_chars(line).rstrip() for line in lines).strip()

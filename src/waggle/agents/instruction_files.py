@@ -42,7 +42,7 @@ def list_changed_instructions(repository: Repository, base: str, commit: str) ->
         for path in readable:
             text = contents[files[path].blob].decode(errors="replace")
             is_link = files[path].mode == commits.LINK
-            targets.update(_list_references(path, text, changed, is_link=is_link))
+            targets.update(_iter_included_paths(path, text, changed, is_link=is_link))
         directories = tuple(f"{target}/" for target in targets)
         referenced = {path for path in (*files, *changed) if f"{path}/".startswith(directories)}
         unread = (referenced - obeyed) & files.keys()
@@ -55,7 +55,7 @@ def _is_instruction_file(path: str) -> bool:
     return bool(filter_matching_paths([path, f"{path}/file"], _GLOBS))
 
 
-def _list_references(
+def _iter_included_paths(
     path: str, text: str, changed: Sequence[str], *, is_link: bool
 ) -> Iterator[str]:
     """Yield the paths that the instruction file `path` with the content `text` pulls in."""

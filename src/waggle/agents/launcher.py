@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.agents import clients
-from waggle.agents.credentials import LoginManager, drop_location_overrides
+from waggle.agents.credentials import LoginManager, drop_config_dir_env_vars
 from waggle.agents.reports import REPORT_FILE
 from waggle.log.entry import Agent
 from waggle.sandbox.base import ProgramStart
@@ -24,7 +24,7 @@ PROMPT_CHARS_MAX = 30_000
 """A longer prompt is left out of the environment, whose size is limited."""
 
 
-def build_start(  # noqa: PLR0913 - the arguments are independent
+def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
     logins: LoginManager,
     tree: Worktree,
@@ -39,8 +39,8 @@ def build_start(  # noqa: PLR0913 - the arguments are independent
     """Return how to start `command` on `task` in `tree`, and its standard input."""
     environ, repo_root = test_env.environ, test_env.repository.work_tree
     if test_env.sandbox.is_confined:  # otherwise it uses the user's real home directory
-        logins.attach_home(command.client, tree.home)
-        environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+        logins.copy_and_track_login(command.client, tree.home)
+        environ = {**drop_config_dir_env_vars(environ), **logins.get_token_env(command.client)}
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
         directory = ""  # the user was in a directory that git does not track
@@ -66,7 +66,7 @@ def build_start(  # noqa: PLR0913 - the arguments are independent
     return start, launch.stdin
 
 
-def build_variables(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
+def build_run_env_vars(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
     """Return the environment variables that tell an agent about its `run`."""
     ports = allocate_ports(run.task, run.slot)
     values = {

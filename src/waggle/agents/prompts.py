@@ -82,7 +82,7 @@ def _load_full_prompt(space: LocalSpace, task: Task) -> str:
         if cached.startswith(start):  # otherwise it has since been edited on another device
             return cached
     prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
-    directory = space.updater.reader.find_content_tree(
+    directory = space.updater.reader.find_entry_files_revision(
         get_writer_replica(prompt_field.by), prompt_field.at
     )
     if directory is None:

@@ -51,7 +51,7 @@ class Claims(Struct, frozen=True, kw_only=True):
     """The commit message that it should land with."""
 
 
-def _find_previous_candidate(
+def _find_authors_latest_candidate(
     space: LocalSpace, task: str, writer: str, *, raced: bool
 ) -> tuple[str, str] | None:
     """Return the ID and content ID of this author's latest candidate for `task`.
@@ -101,7 +101,9 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
                 "Add these files to .gitignore, or raise content_bytes_max in config.toml.",
             )
     raced = origin != "freely"
-    previous = _find_previous_candidate(space, task.id, f"{space.replica}/{by.name}", raced=raced)
+    previous = _find_authors_latest_candidate(
+        space, task.id, f"{space.replica}/{by.name}", raced=raced
+    )
     if previous is not None and previous[1] == tree:
         return None
     diff = commits.build_contextless_diff(repository, base, commit)
@@ -154,7 +156,9 @@ def publish_content(
     raced: bool = False,
 ) -> Written:
     """Publish `text` or `files` (content by path) as a candidate."""
-    previous = _find_previous_candidate(space, task.id, f"{space.replica}/{by.name}", raced=raced)
+    previous = _find_authors_latest_candidate(
+        space, task.id, f"{space.replica}/{by.name}", raced=raced
+    )
     body = Candidate(
         task=task.id,
         files=tuple(sorted(files)),

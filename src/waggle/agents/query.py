@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.credentials import LoginManager, drop_location_overrides
+from waggle.agents.credentials import LoginManager, drop_config_dir_env_vars
 from waggle.agents.launcher import find_paths_in_argv
 from waggle.agents.session_files import supplement_summary
 from waggle.agents.transcript_parser import TranscriptReader, TranscriptSummary
@@ -91,8 +91,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
                 os.remove(os.path.join(tree.tree, answer_file))
         environ = test_env.environ
         if test_env.sandbox.is_confined:  # otherwise it uses the user's real home directory
-            logins.attach_home(command.client, tree.home)
-            environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+            logins.copy_and_track_login(command.client, tree.home)
+            environ = {**drop_config_dir_env_vars(environ), **logins.get_token_env(command.client)}
         launch = clients.build_launch(command, prompt, sandboxed=test_env.sandbox.kind == "box")
         start = test_env.sandbox.wrap_command(
             tree,
@@ -123,7 +123,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
             answer = _read_answer(spec, tree, log_path, process_end, answer_file)
             on_answer(answer)
     finally:
-        logins.detach_home(tree.home)
+        logins.sync_and_untrack_home(tree.home)
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
     return answer
 

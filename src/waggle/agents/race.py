@@ -29,7 +29,7 @@ from waggle.ranking import candidates
 from waggle.sandbox import process
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
-from waggle.state.tasks import Task, read_work_paths
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, differential, recording, reporting, runner
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.final_checks import BroughtTest, FinalChecks
@@ -128,8 +128,10 @@ class Race:
             was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
             await asyncio.to_thread(write_private_file, marker_path, "")
             # Discard requests that were meant for an earlier race.
-            stop_requests.take_requests(self.space, self.task.id)
-            request_task = asyncio.create_task(self._handle_requests(asyncio.current_task()))
+            stop_requests.pop_pending_requests(self.space, self.task.id)
+            request_task = asyncio.create_task(
+                self._serve_stop_and_start_requests(asyncio.current_task())
+            )
             try:
                 before = await self._snapshot_repository()
                 await self._run_all()
@@ -159,7 +161,7 @@ class Race:
                     if not self.only_slots or run.slot in self.only_slots:
                         self._schedule_run(run)
             await self._baseline_task
-            await self._run_final_checks()
+            await self._check_leaders_for_cheating()
         finally:
             finished.set()
             self._baseline_task.cancel()
@@ -255,11 +257,11 @@ class Race:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
         self._jobs[run.slot] = self._group.create_task(job)
 
-    async def _handle_requests(self, race: asyncio.Task[Any] | None) -> None:
+    async def _serve_stop_and_start_requests(self, race: asyncio.Task[Any] | None) -> None:
         """Handle requests from other processes to stop a run or the race, or to start a new run."""
         while True:
             await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
-            for action, slot in stop_requests.take_requests(self.space, self.task.id):
+            for action, slot in stop_requests.pop_pending_requests(self.space, self.task.id):
                 if action == "begin":
                     self._start_added_run(slot)
                 elif slot == stop_requests.ALL_RUNS and race is not None:
@@ -301,7 +303,7 @@ class Race:
             self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
 
     async def _run_agent_and_tests(self, run: Run, *, is_stopped: bool) -> None:
-        if run.is_pending_in_race or (self.publish is not None and run.is_pending):
+        if run.is_resumable_by_race or (self.publish is not None and run.is_pending):
             async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
                 if not await self._run_attempt(run, is_stopped=is_stopped):
                     return
@@ -322,7 +324,7 @@ class Race:
                 await self._record_verdict(run, candidate, commit, (), ())
         async with self._job_semaphore:
             directory = os.path.join(self.options.directory, f"ask-{run.label}")
-            await differential.probe_answered_questions(
+            await differential.rerun_answered_questions(
                 self.test_env, self.space, self.task, author, directory
             )
 
@@ -331,7 +333,7 @@ class Race:
         race_context = RaceContext(
             test_env=self.test_env, brokers=self.brokers, logins=self._logins
         )
-        prompt, earlier = feedback.plan_run_start(self.space, self.task, run)
+        prompt, earlier = feedback.build_prompt_and_earlier_work(self.space, self.task, run)
         attempt = AttemptRunner(
             self.space,
             self.task,
@@ -348,7 +350,7 @@ class Race:
         try:
             await self._migrate_legacy_run_dir(run, attempt)
             is_new_dir = not os.path.exists(attempt.directory)  # noqa: ASYNC240 - a quick local check
-            tree = await attempt.prepare_worktree()
+            tree = await attempt.get_or_create_worktree()
             await asyncio.wait({self._baseline_task})
             if self._baseline_task.cancelled() or self._baseline_task.exception() is not None:
                 if is_new_dir:
@@ -385,7 +387,7 @@ class Race:
             base=body.base or "",
             commit=commit or "",
             tests=tests,
-            work_paths=read_work_paths(self.space.refresh_view(), self.task),
+            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
             report_globs=body.results,
             timeout_s=self.options.test_timeout_s,
         )
@@ -398,7 +400,7 @@ class Race:
         run_tests = functools.partial(
             baselines.run_against_baseline, baselines.load_baseline(self.space, self.task.id)
         )
-        test_env = await self._judge.find_environment(commit, self.test_env)
+        test_env = await self._judge.find_test_environment(commit, self.test_env)
         test_runs = await run_tests(test_env, test_plan, directory, log_prefix)
         hidden = await self._run_hidden_tests(test_env, test_plan, directory, log_prefix, run_tests)
         # Record the verdict before the checks: a resumed race repeats all of this for a candidate
@@ -482,7 +484,7 @@ class Race:
             test_env, test_plan, f"{directory}-kept-back", f"{log_prefix}-kept-back"
         )
 
-    async def _run_final_checks(self) -> None:
+    async def _check_leaders_for_cheating(self) -> None:
         """Run extra checks on the leading candidates, so that one that cheats loses its lead."""
         body = self.task.body
         if self.publish is not None or not body.tests:

@@ -106,7 +106,7 @@ def list_unfinished_races(space: LocalSpace) -> list[Task]:
         for task in raced
         if os.path.exists(space.get_run_path(task.id, IN_PROGRESS_MARKER))
         or any(
-            run.is_pending_in_race or list_untested_candidates(space, task, run)
+            run.is_resumable_by_race or list_untested_candidates(space, task, run)
             for run in list_runs(db, task.id, replica)
         )
     ]

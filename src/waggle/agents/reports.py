@@ -49,9 +49,9 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
     )
 
 
-def prepare_commit_message(space: LocalSpace, text: str) -> str | None:
+def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
     """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
-    message = clients.abbreviate_home(final_message.clean_text(text))
+    message = clients.abbreviate_home(final_message.strip_terminal_controls(text))
     stored = message[:MESSAGE_CHARS_MAX].rstrip()
     return None if _may_hold_secret(space, message, stored) else stored
 
@@ -59,7 +59,7 @@ def prepare_commit_message(space: LocalSpace, text: str) -> str | None:
 def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
     """Append the question `text` of `run` to the log, once, and return it as it was stored."""
     question = clients.abbreviate_home(text)
-    stored = shorten_text(question, QUESTION_CHARS_MAX)
+    stored = truncate_middle(question, QUESTION_CHARS_MAX)
     if _may_hold_secret(space, question, stored):
         stored = (
             "The agent's question may contain a secret, so it was not stored. To read it, run "
@@ -78,7 +78,7 @@ def format_question_note(task: str, question: str) -> str:
     )
 
 
-def shorten_text(text: str, chars_max: int) -> str:
+def truncate_middle(text: str, chars_max: int) -> str:
     """Return `text` with its middle left out if it is longer than `chars_max`."""
     if len(text) <= chars_max:
         return text

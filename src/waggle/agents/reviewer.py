@@ -11,11 +11,11 @@ from msgspec import Struct
 from waggle.agents import clients
 from waggle.agents.instruction_files import list_changed_instructions
 from waggle.agents.query import ClientAnswer, query_agent
-from waggle.agents.reports import shorten_text
+from waggle.agents.reports import truncate_middle
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
-from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, list_evidence
+from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, iter_evidence_lines
 from waggle.secretscan.scanner import scan_text
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.runner import TestEnvironment
@@ -120,7 +120,7 @@ async def review_candidate(
     the reviewer reaches no decision.
     """
     commit, request = await asyncio.to_thread(
-        _prepare_review, test_env.repository, change, prompt, verdict
+        _build_review_commit_and_prompt, test_env.repository, change, prompt, verdict
     )
     answer = await query_agent(
         test_env,
@@ -134,7 +134,7 @@ async def review_candidate(
         on_answer=on_answer,
     )
     command, process_end = answer.command, answer.process_end
-    rejects, reason = parse_decision(answer.final_message)
+    rejects, reason = parse_rejection_and_reason(answer.final_message)
     if rejects is None or (not rejects and (process_end.exit or process_end.timed_out)):
         detail = "it ran out of time" if process_end.timed_out else answer.summary.last_message
         raise WaggleError(
@@ -147,11 +147,11 @@ async def review_candidate(
     )
     if scan_text(reason, location="review"):  # it would get the vote quarantined
         reason = "(its reason may hold a secret and was dropped)"
-    reason = shorten_text(clients.abbreviate_home(reason), REASON_CHARS_MAX)
+    reason = truncate_middle(clients.abbreviate_home(reason), REASON_CHARS_MAX)
     return Review(rejects=rejects, by=by, reason=reason)
 
 
-def parse_decision(message: str) -> tuple[bool | None, str]:
+def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:
     """Return whether a reviewer's final `message` rejects (None: undecided), and its reason."""
     before, _, last_line = message.strip().removesuffix("\n```").rpartition("\n")
     for pattern in _DECISIONS:
@@ -165,23 +165,23 @@ def parse_decision(message: str) -> tuple[bool | None, str]:
     return (True, message.strip()) if _REJECTION_LINE.search(message) else (None, "")
 
 
-def _prepare_review(
+def _build_review_commit_and_prompt(
     repository: Repository, change: tuple[str, str], task: str, verdict: Verdict
 ) -> tuple[str, str]:
     """Return the commit that the reviewer works in, and its prompt."""
     restored = list_changed_instructions(repository, *change)
-    evidence = [format_verdict(verdict), *list_evidence(verdict)]
+    evidence = [format_verdict(verdict), *iter_evidence_lines(verdict)]
     paths = format_truncated_list([commits.to_display_path(path) for path in restored], 20)
     request = _PROMPT.format(
         task=task,
         verdict="\n- ".join(evidence),
         restored=_RESTORED.format(paths=paths) if restored else "",
-        diff=format_diff(build_patch(repository, *change), verdict.edited_tests),
+        diff=format_diff_tests_first(build_patch(repository, *change), verdict.edited_tests),
     )
-    return commits.revert_paths(repository, *change, restored), request
+    return commits.commit_with_paths_reverted(repository, *change, restored), request
 
 
-def format_diff(raw_patch: bytes, edited_tests: Sequence[str] = ()) -> str:
+def format_diff_tests_first(raw_patch: bytes, edited_tests: Sequence[str] = ()) -> str:
     """Return `raw_patch` with edits to existing tests first, then new tests, then the rest.
 
     If it is too long, the largest files are truncated first, so that one cannot hide the others.

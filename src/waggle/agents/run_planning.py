@@ -81,11 +81,11 @@ def create_race_task(
         clients.resolve_agent_spec(spec)
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
     if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
-        plan_runs(space, task.id, agents, by)
+        plan_runs_and_claim_task(space, task.id, agents, by)
     return task.id
 
 
-def plan_runs(
+def plan_runs_and_claim_task(
     space: LocalSpace, task: str, agents: Sequence[str], by: Agent, key: str | None = None
 ) -> None:
     """Plan a run on `task` for each agent, and claim the task to show that it is in progress.
@@ -96,12 +96,12 @@ def plan_runs(
         return
     plans: list[RunPlan] = []
     for spec in agents:
-        plans.append(plan_next_run(space, task, spec, plans))
+        plans.append(build_next_run_plan(space, task, spec, plans))
     claim = Draft(body=TaskClaim(task=task, lease_s=CLAIM_LEASE_S), key=key)
     space.append_all([claim, *(Draft(body=plan) for plan in plans)], by)
 
 
-def plan_next_run(
+def build_next_run_plan(
     space: LocalSpace, task: str, spec: str, planned: Sequence[RunPlan] = ()
 ) -> RunPlan:
     """Return the plan for another run of `task` on this device, after those in `planned`.

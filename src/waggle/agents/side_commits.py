@@ -211,7 +211,7 @@ def restore_newest_side_commit(repository: Repository, sandbox: Sandbox, tree: W
     if not pack:
         return
     open_common_git(repository).run("unpack-objects", "-q", "--strict", data=pack)
-    commits.check_tree_size(repository, tree.base, newest_tree)
+    commits.enforce_changed_file_limit(repository, tree.base, newest_tree)
     with tempfile.NamedTemporaryFile(dir=tree.run_dir) as index:
         # Use a copy of waggle's index, because the agent's work is whatever differs from the
         # original.

@@ -24,14 +24,16 @@ RequestAction = Literal["stop", "begin"]
 _REQUEST_PREFIX = "asked-"
 
 
-def send_request(space: LocalSpace, task: str, action: RequestAction, slot: int = ALL_RUNS) -> str:
+def write_request_file(
+    space: LocalSpace, task: str, action: RequestAction, slot: int = ALL_RUNS
+) -> str:
     """Send a request to a race, and return the path of its file, which is removed on receipt."""
     request_path = space.get_run_path(task, f"{_REQUEST_PREFIX}{action}-{slot}")
     write_private_file(request_path, "")
     return request_path
 
 
-def take_requests(space: LocalSpace, task: str) -> list[tuple[str, int]]:
+def pop_pending_requests(space: LocalSpace, task: str) -> list[tuple[str, int]]:
     """Remove and return a race's pending requests, each as its action and slot."""
     requests = []
     for request_path in sorted(

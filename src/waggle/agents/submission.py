@@ -36,7 +36,7 @@ Publish = Callable[[Submission], Awaitable[DeliveryResult]]
 """Publishes a submission as a candidate."""
 
 
-def describe_unfinished(status: EndStatus | None, exit_status: int | None) -> str:
+def format_unfinished_reason(status: EndStatus | None, exit_status: int | None) -> str:
     """Return why a run that ended with `status` did not finish, or "" if it did."""
     if status == "timeout":
         return "the agent ran out of time"

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from waggle.agents.submission import describe_unfinished
+from waggle.agents.submission import format_unfinished_reason
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
@@ -53,7 +53,9 @@ class TaskJudge:
             space, environments, plan.tests, directory, timeout_s, plan.report_globs
         )
 
-    async def find_environment(self, commit: str, base_env: TestEnvironment) -> TestEnvironment:
+    async def find_test_environment(
+        self, commit: str, base_env: TestEnvironment
+    ) -> TestEnvironment:
         """Return the environment for the base's tests on the code of `commit`.
 
         If its setup fails, `base_env` is returned, and the verdict reports the failure.
@@ -100,6 +102,6 @@ class TaskJudge:
                 question = find_question(db, self._task, replica, run.slot)
                 return Evidence(
                     question=question.text if question else "",
-                    unfinished=describe_unfinished(run.status, run.exit),
+                    unfinished=format_unfinished_reason(run.status, run.exit),
                 )
         return Evidence()

@@ -67,7 +67,7 @@ class Lane(Model, frozen=True, kw_only=True):
         return self.phases[-1].phase if self.phases else "waits"
 
     @property
-    def work_phases(self) -> tuple[LanePhase, ...]:
+    def agent_running_phases(self) -> tuple[LanePhase, ...]:
         """The phases in which the agent ran. A resumed agent has more than one."""
         return tuple(phase for phase in self.phases if phase.phase == "works")
 
@@ -247,9 +247,9 @@ def estimate_schedule(
     has finished.
     """
     durations = sorted(
-        sum((phase.end_ms or now_ms) - phase.begin_ms for phase in lane.work_phases)
+        sum((phase.end_ms or now_ms) - phase.begin_ms for phase in lane.agent_running_phases)
         for lane in lanes
-        if lane.status is not None and lane.work_phases
+        if lane.status is not None and lane.agent_running_phases
     )
     if not durations:
         return {}

@@ -102,7 +102,7 @@ class TranscriptReader:
         if self._skipping and lines:
             self._skipping = False
             del lines[0]
-        self.final_message.add_lines(lines)
+        self.final_message.add_plain_output_lines(lines)
         if self._client is None:  # only the last lines of plain text matter
             lines = [line for line in lines if line.strip(_BLANK)][-LAST_LINES:]
         for line in lines:
@@ -231,7 +231,7 @@ class TranscriptReader:
         )
         self.update_summary(tokens=total_tokens, cost_microusd=sum(costs) if costs else None)
 
-    def record_unnamed_step_usage(self, tokens: int, microusd: int | None = None) -> None:
+    def record_step_usage_without_id(self, tokens: int, microusd: int | None = None) -> None:
         """Add the usage of a step that has no ID."""
         self.record_step_usage(f"step {len(self._steps) + 1}", tokens, microusd)
 

@@ -130,7 +130,7 @@ class TranscriptPart(Model, frozen=True, kw_only=True):
     after: int
 
 
-def select_passages(
+def select_transcript_page(
     raw_passages: Sequence[RawPassage], bytes_max: int, begin: int | None = None, find: str = ""
 ) -> TranscriptPart:
     """Return up to `bytes_max` of a transcript: its end, or from passage number `begin`.

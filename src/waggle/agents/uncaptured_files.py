@@ -48,7 +48,9 @@ def record_uncaptured_work(
         )
     if files := [
         file
-        for file in ignored_files.list_ignored_work(repository, tree, artifact_lists)
+        for file in ignored_files.list_ignored_paths_changed_by_run(
+            repository, tree, artifact_lists
+        )
         if file not in captured_paths
     ]:
         descriptions.append(

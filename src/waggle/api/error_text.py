@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from keyword import iskeyword
 
-from waggle.cli.fast_parser import parse_fast
+from waggle.cli.fast_parser import try_parse_without_click
 from waggle.commands.operation import AnyOperation
 from waggle.commands.parameters import (
     Parameter,
@@ -41,21 +41,22 @@ def to_python_name(name: str) -> str:
 
 
 @contextmanager
-def translate_errors(operation: AnyOperation | None = None) -> Iterator[None]:
+def rewrite_errors_in_python_syntax(operation: AnyOperation | None = None) -> Iterator[None]:
     """Rewrite the commands and options in any WaggleError raised inside as Python calls."""
     try:
         yield
     except WaggleError as error:
         parameters = list_request_parameters(operation) if operation else []
         message, next_step = (
-            _translate_text(text, parameters) for text in (error.message, error.next_step)
+            _rewrite_cli_syntax_as_python(text, parameters)
+            for text in (error.message, error.next_step)
         )
         error.message, error.next_step, error.args = message, next_step, (message,)
         error.__notes__ = [next_step]
         raise
 
 
-def _translate_text(text: str, parameters: list[Parameter]) -> str:
+def _rewrite_cli_syntax_as_python(text: str, parameters: list[Parameter]) -> str:
     parts = re.split(r"`(waggle [^`]+)`", text)  # the odd-numbered parts are commands
     # A bare option belongs to the failed command or to a command that the text mentions.
     mentioned = [
@@ -118,7 +119,7 @@ def format_python_call(command: str) -> str:
 
 def _parse_command(command: str) -> ParsedCommand | None:
     try:
-        return parse_fast(shlex.split(command)[1:])
+        return try_parse_without_click(shlex.split(command)[1:])
     except ValueError:  # an unclosed quote
         return None
 

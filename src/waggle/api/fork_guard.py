@@ -28,13 +28,13 @@ class ForkGuard:
         self._pending_forks = 0
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(
-                before=self._prepare_fork,
+                before=self._wait_for_calls_before_fork,
                 after_in_parent=self._resume_parent,
                 after_in_child=self._reset_child,
             )
 
     @contextmanager
-    def guard_call(self) -> Iterator[None]:
+    def block_forks_during_call(self) -> Iterator[None]:
         """Mark a call as running, after any fork in progress. Nested calls do not wait."""
         thread_id = threading.get_ident()
         with self._condition:
@@ -50,7 +50,7 @@ class ForkGuard:
                 self._active_calls += Counter()  # drop threads whose count is zero
                 self._condition.notify_all()
 
-    def _prepare_fork(self) -> None:
+    def _wait_for_calls_before_fork(self) -> None:
         thread_id = threading.get_ident()
         self._condition.acquire()
         self._pending_forks += 1

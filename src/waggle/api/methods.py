@@ -19,7 +19,11 @@ from msgspec import Struct
 
 from waggle import compat
 from waggle.api import references
-from waggle.api.error_text import NON_METHOD_COMMANDS, to_python_name, translate_errors
+from waggle.api.error_text import (
+    NON_METHOD_COMMANDS,
+    rewrite_errors_in_python_syntax,
+    to_python_name,
+)
 from waggle.commands.context import Context
 from waggle.commands.operation import (
     COMMAND_NAMES,
@@ -71,7 +75,7 @@ class MethodGroup:
 
     def __repr__(self) -> str:
         description = (
-            load_command(self._prefix).paragraphs[0]
+            load_command(self._prefix).help_paragraphs[0]
             if self._prefix in METHODS
             else ", ".join(self._list_subcommands())
         )
@@ -108,7 +112,7 @@ class MethodGroup:
 
         def run_command() -> Struct:
             with (
-                translate_errors(operation),
+                rewrite_errors_in_python_syntax(operation),
                 self._context_opener(by, key, reads=operation.reads) as context,
             ):
                 result: Struct = context.execute(operation, request)
@@ -165,10 +169,11 @@ def _convert_argument(operation: AnyOperation, parameter: Parameter, value: obje
     if parameter.multiple:
         is_single = isinstance(value, str) or not isinstance(value, Iterable)
         raw: object = [
-            _to_plain_value(item, parameter) for item in ([value] if is_single else value)
+            _convert_path_or_result_to_str(item, parameter)
+            for item in ([value] if is_single else value)
         ]
     else:
-        raw = _to_plain_value(value, parameter)
+        raw = _convert_path_or_result_to_str(value, parameter)
     try:
         return msgspec.convert(raw, build_validation_type(parameter.annotation))
     except msgspec.ValidationError as error:
@@ -180,12 +185,12 @@ def _convert_argument(operation: AnyOperation, parameter: Parameter, value: obje
         ) from error
 
 
-def _to_plain_value(value: object, parameter: Parameter) -> object:
+def _convert_path_or_result_to_str(value: object, parameter: Parameter) -> object:
     """Convert a path to a string and a result object to its id. Return other values unchanged."""
     return (
         os.fspath(value)
         if isinstance(value, os.PathLike)
-        else references.resolve_reference(value, parameter)
+        else references.convert_result_to_id(value, parameter)
     )
 
 
@@ -229,7 +234,7 @@ def _format_annotation(parameter: Parameter) -> str:
     )
     if (parameter.metavar or "").strip("[]") in {"PATH", "DIR", "FILE"}:
         annotation = "str | PathLike[str]"
-    annotation = " | ".join(references.list_reference_types(parameter)) or annotation
+    annotation = " | ".join(references.list_accepted_type_aliases(parameter)) or annotation
     if parameter.multiple:
         return f"{annotation} | Sequence[{annotation}]"
     return (

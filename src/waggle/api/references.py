@@ -54,7 +54,7 @@ _FIELDS_BY_TYPE = {"CandidateLike": ("winner", "candidate"), "TaskLike": ("task"
 """The fields in which other results refer to a candidate or a task."""
 
 
-def list_reference_types(parameter: Parameter) -> tuple[str, ...]:
+def list_accepted_type_aliases(parameter: Parameter) -> tuple[str, ...]:
     """Return the names of the type aliases above that `parameter` accepts."""
     metavars = (parameter.metavar or "").strip("[.]").split("|")
     return tuple(
@@ -62,12 +62,12 @@ def list_reference_types(parameter: Parameter) -> tuple[str, ...]:
     )
 
 
-def resolve_reference(value: object, parameter: Parameter) -> object:
+def convert_result_to_id(value: object, parameter: Parameter) -> object:
     """Return the id that a result object refers to. Return any other value unchanged.
 
     Raises `not_found` for a result that has no winner.
     """
-    type_names = list_reference_types(parameter)
+    type_names = list_accepted_type_aliases(parameter)
     if not isinstance(value, Struct):
         return value
     for field in (field for type_name in type_names for field in _FIELDS_BY_TYPE[type_name]):
@@ -79,7 +79,7 @@ def resolve_reference(value: object, parameter: Parameter) -> object:
                     f"this {type(value).__name__} has no {field}",
                     f"Nothing was done. Check that its `{field}` is not None first.",
                 )
-            return resolve_reference(referenced, parameter)
+            return convert_result_to_id(referenced, parameter)
     if isinstance(value, CandidateShape | TaskShape) and any(
         isinstance(value, _MODEL_BY_TYPE[type_name]) for type_name in type_names
     ):

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
 from weakref import WeakSet
 
 from waggle import space, system
-from waggle.api.error_text import translate_errors
+from waggle.api.error_text import rewrite_errors_in_python_syntax
 from waggle.api.fork_guard import ForkGuard
 from waggle.api.function_agents import AgentLike, build_agent_commands
 from waggle.api.methods import MethodGroup, build_request
@@ -84,7 +84,9 @@ class Space(Entries, MethodGroup):
         self._pinned_space: space.LocalSpace | None = None
         self._stop_futures: set[Future[None]] = set()
         """The stop future of each running command."""
-        with _FORK_GUARD.guard_call():  # so that no fork iterates over _SPACES meanwhile
+        with (
+            _FORK_GUARD.block_forks_during_call()
+        ):  # so that no fork iterates over _SPACES meanwhile
             _SPACES.add(self)
         with self._open_context():  # fail early if the space cannot be read
             pass
@@ -107,7 +109,7 @@ class Space(Entries, MethodGroup):
         self._closed = True
         for stopped in tuple(self._stop_futures):
             stopped.cancel()
-        with _FORK_GUARD.guard_call():
+        with _FORK_GUARD.block_forks_during_call():
             self._close_idle_handles(0)
             if self._pinned_space is not None:
                 self._pinned_space.close()
@@ -136,7 +138,7 @@ class Space(Entries, MethodGroup):
     def stored(self) -> Iterator[space.LocalSpace]:
         """Yield the local space for this thread's exclusive use. Errors use Python syntax."""
         self._require_open()
-        with _FORK_GUARD.guard_call():
+        with _FORK_GUARD.block_forks_during_call():
             idle = self._idle_handles.setdefault(os.getpid(), [])
             try:
                 handle = idle.pop()
@@ -144,7 +146,7 @@ class Space(Entries, MethodGroup):
                 store_dir = self._repository.store_dir
                 handle = SpaceHandle(partial(self._open_local_space, self.name), lambda: store_dir)
             try:
-                with translate_errors():
+                with rewrite_errors_in_python_syntax():
                     yield handle.get_space()
             finally:
                 idle.append(handle)
@@ -163,7 +165,7 @@ class Space(Entries, MethodGroup):
         )
         with ExitStack() as stack:
             try:
-                context.borrow_space(stack.enter_context(self.stored()))
+                context.use_already_open_space(stack.enter_context(self.stored()))
             except WaggleError as error:
                 if not (reads and is_unwritable_error(error)):
                     raise
@@ -332,13 +334,13 @@ def open(  # noqa: A001 - waggle.open reads well
     of the block. With `init`, the store is created if it does not exist. Raises WaggleError with
     the code `no_repository`, `not_initialised`, `environment` or `damaged`.
     """
-    with translate_errors():
+    with rewrite_errors_in_python_syntax():
         context = _create_context(path, space)
         if init:
             from waggle.commands.device.init import initialize_store  # it loads libgit2
 
-            initialize_store(context.current_repository, context.runtime)
-        return Space(context.current_repository, context.space_name, context.runtime)
+            initialize_store(context.cwd_repository, context.runtime)
+        return Space(context.cwd_repository, context.space_name, context.runtime)
 
 
 async def race(
@@ -376,7 +378,7 @@ async def race(
             operation, [prompt], {"agent": build_agent_commands(agents), **options}
         )
         try:
-            with translate_errors(operation):
+            with rewrite_errors_in_python_syntax(operation):
                 result: RaceResult = context.execute(operation, request)
                 return result
         finally:

@@ -58,7 +58,7 @@ class SandboxedAgent(Struct, frozen=True, kw_only=True):
     """A directory for marker files that the race reads."""
 
     @property
-    def seen_others_path(self) -> str:
+    def seen_candidates_marker_path(self) -> str:
         """The marker file that records that the agent has seen the other candidates."""
         return get_viewed_marker_path(self.notes, self.run)
 
@@ -110,7 +110,7 @@ class RestrictedSpace(LocalSpace):
             sql_functions = {
                 "viewer": lambda: self.viewer,
                 "began": self._get_race_start_time,
-                "rivals": self._encode_other_agents,
+                "rivals": self._encode_other_agents_as_json,
                 "results": self._encode_own_candidate_ids,
             }
             for name, function in sql_functions.items():
@@ -126,7 +126,7 @@ class RestrictedSpace(LocalSpace):
             (task.at for task in tasks.list_tasks_by_id(self.view.db, [self.race_task])), None
         )
 
-    def _encode_other_agents(self) -> str:
+    def _encode_other_agents_as_json(self) -> str:
         return encode_json_array(
             set(runs.list_task_agents(self.view.db, self.race_task)) - {self.viewer}
         )
@@ -191,7 +191,7 @@ class BrokerContext(Context):
         return Repository(self.sandboxed_agent.common_dir, self.sandboxed_agent.tree)
 
     @property
-    def current_repository(self) -> Repository:
+    def cwd_repository(self) -> Repository:
         """The same as `repository`, so that changes to the agent's own `.git` have no effect."""
         return self.repository
 
@@ -228,7 +228,7 @@ class BrokerContext(Context):
 
     def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each command has its own types
         """Run a command if a sandboxed agent is allowed to."""
-        self._check_claimed_identity()
+        self._require_own_identity_and_space()
         if operation.in_race is None:
             reason = operation.race_refusal
             raise _build_not_allowed_error(
@@ -241,13 +241,13 @@ class BrokerContext(Context):
             if check is not None:
                 check(self, request)
         if operation.in_race != "results":
-            return self._run_with_visibility(operation, request, filtered=True)
+            return self._execute_with_view_filter(operation, request, filtered=True)
         if self._has_published():
             if operation.name != "vote":
-                self._mark_others_seen()
-            return self._run_with_visibility(operation, request, filtered=False)
+                self._mark_other_candidates_seen()
+            return self._execute_with_view_filter(operation, request, filtered=False)
         try:
-            return self._run_with_visibility(operation, request, filtered=True)
+            return self._execute_with_view_filter(operation, request, filtered=True)
         except WaggleError as error:
             if error.code not in {"not_found", "ambiguous"}:
                 raise
@@ -259,11 +259,17 @@ class BrokerContext(Context):
                 "vote.",
             ) from None
 
-    def _run_with_visibility(self, operation: AnyOperation, request: Any, *, filtered: bool) -> Any:  # noqa: ANN401
+    def _execute_with_view_filter(
+        self,
+        operation: AnyOperation,
+        request: Any,  # noqa: ANN401
+        *,
+        filtered: bool,
+    ) -> Any:  # noqa: ANN401
         self.space.viewer = self.writer if filtered else None
         return super().execute(operation, request)
 
-    def _check_claimed_identity(self) -> None:
+    def _require_own_identity_and_space(self) -> None:
         """Raise `not_allowed` if the call claims a different identity or space."""
         actual = {**self.sandboxed_agent.by, "space": self.sandboxed_agent.space}
         for field, claimed in self._claimed_identity.items():
@@ -278,9 +284,9 @@ class BrokerContext(Context):
         self.space.viewer = self.writer
         return candidates.count_for_task(self.space.refresh_view(), self.sandboxed_agent.task) > 0
 
-    def _mark_others_seen(self) -> None:
+    def _mark_other_candidates_seen(self) -> None:
         os.makedirs(self.sandboxed_agent.notes, exist_ok=True)
-        with open(self.sandboxed_agent.seen_others_path, "wb"):
+        with open(self.sandboxed_agent.seen_candidates_marker_path, "wb"):
             return
 
 
@@ -346,20 +352,20 @@ def _require_race_task(context: BrokerContext, request: Any) -> None:  # noqa: A
         )
 
 
-def _check_publish(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - PublishRequest
+def _require_publish_allowed(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - PublishRequest
     """Allow publishing only the working tree, and only before seeing the other candidates."""
     if request.commit is not None:
         raise _build_not_allowed_error(
             "in a race you can publish only your working tree, not a commit", "Omit --commit."
         )
-    if os.path.exists(context.sandboxed_agent.seen_others_path):
+    if os.path.exists(context.sandboxed_agent.seen_candidates_marker_path):
         raise _build_not_allowed_error(
             "you have seen the other candidates, so you can no longer change yours",
             "Vote on theirs: `waggle vote CANDIDATE --up` or `--down`.",
         )
 
 
-def _check_task_add(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - TaskAddRequest
+def _refuse_restricted_task_options(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - TaskAddRequest
     """Allow a new task unless it specifies how it is tested, set up or decided.
 
     The number of tasks is limited too, because an agent that adds more than the others can finish
@@ -401,7 +407,7 @@ def _require_own_task(context: BrokerContext, request: Any) -> None:  # noqa: AN
         )
 
 
-def _check_task_edit(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - EditRequest
+def _refuse_test_setting_edits(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - EditRequest
     """Refuse edits that change how a task is tested."""
     del context
     if request.work or request.protect or request.no_globs:
@@ -418,9 +424,9 @@ _CHECKS_BY_RULE: Mapping[RaceAccess, PermissionCheck] = {
     "own tasks": _require_own_task,
 }
 _CHECKS_BY_COMMAND: Mapping[str, PermissionCheck] = {
-    "publish": _check_publish,
-    "task add": _check_task_add,
-    "task edit": _check_task_edit,
+    "publish": _require_publish_allowed,
+    "task add": _refuse_restricted_task_options,
+    "task edit": _refuse_test_setting_edits,
 }
 """Extra checks for some commands, in addition to their `in_race` rule."""
 INSTRUCTIONS = """\

@@ -122,12 +122,12 @@ class BrokerServer:
             if size > REQUEST_BYTES_MAX:
                 return
             directory, *argv = map(os.fsdecode, (await reader.readexactly(size)).split(b"\0"))
-        agent, dispatcher = self._prepare_agent(fields)
+        agent, dispatcher = self._load_agent_and_dispatcher(fields)
         cwd = agent.to_host_path(directory)
         if (
             cwd is not None
             and argv[:1] == ["lock"]
-            and await _hold_lock(agent, argv, reader, writer)
+            and await _hold_lock_if_requested(agent, argv, reader, writer)
         ):
             return
         if cwd is None:
@@ -144,7 +144,9 @@ class BrokerServer:
         if cwd is not None and argv[:1] == ["mcp"]:
             await _serve_mcp(dispatcher, reader, writer)
 
-    def _prepare_agent(self, fields: dict[str, Any]) -> tuple[SandboxedAgent, BrokerDispatcher]:
+    def _load_agent_and_dispatcher(
+        self, fields: dict[str, Any]
+    ) -> tuple[SandboxedAgent, BrokerDispatcher]:
         """Return the calling agent and its dispatcher. The first call opens the store."""
         from waggle.broker.permissions import BrokerDispatcher, SandboxedAgent, create_space_handle
 
@@ -211,16 +213,16 @@ HOLDER_COMMAND = ("sh", "-c", 'echo "$WAGGLE_FENCE"; exec cat')
 """Holds a lock outside the sandbox while the agent's own command runs inside it."""
 
 
-async def _hold_lock(
+async def _hold_lock_if_requested(
     agent: SandboxedAgent,
     argv: Sequence[str],
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
 ) -> bool:
     """Hold a lock until the agent or the race ends. Return False if `argv` requests none."""
-    from waggle.cli.fast_parser import parse_fast
+    from waggle.cli.fast_parser import try_parse_without_click
 
-    parsed = parse_fast(argv)
+    parsed = try_parse_without_click(argv)
     if parsed is None or parsed.values["space"] not in {None, agent.space}:
         return False
     values = parsed.values

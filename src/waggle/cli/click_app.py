@@ -41,7 +41,7 @@ def _complete_parameter(
     return complete_value(ctx, param, incomplete)
 
 
-def _make_range_parser(
+def _make_bounded_number_parser(
     number_type: type[int | float], minimum: float | None, maximum: float | None
 ) -> Callable[[str], int | float]:
     """Return a parser for numbers within the given bounds. It always rejects `nan`."""
@@ -84,7 +84,7 @@ def _to_click_parameter(parameter: Parameter) -> click.Parameter:
     if isinstance(click_type, tuple):
         click_type = click.Choice(click_type)
     elif parameter.minimum is not None or parameter.maximum is not None:
-        click_type = _make_range_parser(click_type, parameter.minimum, parameter.maximum)
+        click_type = _make_bounded_number_parser(click_type, parameter.minimum, parameter.maximum)
     return click.Option(
         [*parameter.flags, parameter.name],
         type=click_type,
@@ -152,7 +152,7 @@ def build_click_command(operation: AnyOperation) -> click.Command:
         "params": params,
         "operation": operation,
         # Click does not rewrap a paragraph that starts with a backspace.
-        "help": "\n\n".join([*operation.paragraphs, f"\b\nExample:\n  {operation.example}"]),
+        "help": "\n\n".join([*operation.help_paragraphs, f"\b\nExample:\n  {operation.example}"]),
         "short_help": operation.summary,
     }
     if any(name.startswith(f"{operation.name} ") for name in COMMAND_NAMES):
@@ -175,7 +175,7 @@ def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> W
     elif arguments[0] == "help":
         next_step = "Run `waggle help all` to list all commands."
     else:
-        next_step = f"{_suggest_commands(arguments[0])}See `waggle --help`."
+        next_step = f"{_format_similar_commands_hint(arguments[0])}See `waggle --help`."
     message = error.format_message()
     if isinstance(error, click.NoSuchOption):  # click would append its own "Did you mean"
         message = error.message
@@ -184,7 +184,7 @@ def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> W
     return WaggleError("usage", message.rstrip("."), next_step)
 
 
-def _suggest_commands(word: str) -> str:
+def _format_similar_commands_hint(word: str) -> str:
     """Return a hint with the commands that resemble `word`, or an empty string."""
     if word.startswith("-"):
         return "Options must come after the command. "
@@ -260,7 +260,7 @@ class CommandGroup(Command, click.Group):
         if full_name in COMMAND_NAMES:
             return build_click_command(load_command(full_name))
         if cmd_name in self.list_commands(ctx):
-            summary = help_topics.get_summary(full_name)
+            summary = help_topics.get_command_summary(full_name)
             return CommandGroup(
                 f"{full_name} ", name=cmd_name, help=f"{summary}.", short_help=summary
             )
@@ -314,7 +314,7 @@ def _build_help_command() -> click.Command:
     subject = click.Argument(
         ["subject"], nargs=-1, metavar="[TOPIC|COMMAND]", shell_complete=_complete_help_subject
     )
-    summary = help_topics.get_summary("help")
+    summary = help_topics.get_command_summary("help")
     return Command(
         name="help",
         callback=_print_help,

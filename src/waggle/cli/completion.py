@@ -89,12 +89,15 @@ def _complete_ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[s
     finally:
         view.close()
     length = max(8, len(prefix))
-    return [CompletionItem(entry[:length], help=_format_help_text(title)) for entry, title in rows]
+    return [
+        CompletionItem(entry[:length], help=_sanitize_title_for_shell(title))
+        for entry, title in rows
+    ]
 
 
 def _find_candidates(view: sqlite3.Connection, prefix: str) -> list[tuple[str, str]]:
     """Return the matching candidate ids, each with the title of its task."""
-    matches = candidates.list_completions(view, prefix, ITEMS_MAX)
+    matches = candidates.list_id_prefix_matches(view, prefix, ITEMS_MAX)
     titles = {
         task_record.id: task_record.body.title
         for task_record in tasks.list_tasks_by_id(view, {task for _, task in matches})
@@ -103,19 +106,21 @@ def _find_candidates(view: sqlite3.Connection, prefix: str) -> list[tuple[str, s
 
 
 def _find_replicas(view: sqlite3.Connection, prefix: str) -> list[tuple[str, str]]:
-    replicas = (replica for replica, *_ in fast_read.read_accepted_vector(view))
+    replicas = (replica for replica, *_ in fast_read.iter_accepted_heads(view))
     return [(replica, "") for replica in replicas if replica.startswith(prefix)][:ITEMS_MAX]
 
 
 _ID_FINDERS: Mapping[str, Callable[[sqlite3.Connection, str], list[tuple[str, str]]]] = {
-    "TASK": lambda view, prefix: task_lists.list_completions(view, prefix, ITEMS_MAX),
+    "TASK": lambda view, prefix: task_lists.list_open_tasks_matching_prefix(
+        view, prefix, ITEMS_MAX
+    ),
     "CANDIDATE": _find_candidates,
     "DEVICE": _find_replicas,
 }
 """For each kind of id, a function that finds ids by prefix (the newest if it is empty)."""
 
 
-def _format_help_text(title: str) -> str | None:
+def _sanitize_title_for_shell(title: str) -> str | None:
     """Make `title` safe for a shell: one line, and no commas because fish splits on them."""
     clean = "".join(char if char.isprintable() and char != "," else " " for char in title)
     return " ".join(clean.split())[:_HELP_CHARS] or None

@@ -22,7 +22,7 @@ class _NeedsClickError(Exception):
     """The fast parser cannot handle this input, so click must parse it or report the error."""
 
 
-def parse_fast(arguments: Sequence[str]) -> ParsedCommand | None:
+def try_parse_without_click(arguments: Sequence[str]) -> ParsedCommand | None:
     """Parse a command line without click. Return None if anything about it is unusual."""
     name_length = next((n for n in (2, 1) if " ".join(arguments[:n]) in COMMAND_NAMES), 0)
     if not name_length:

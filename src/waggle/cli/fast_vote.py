@@ -17,7 +17,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import find_store_repository
 from waggle.log.line import encode_body, format_caller_key, hash_request, validate_caller_key
 from waggle.log.session_token import encode_token
-from waggle.secretscan.local_values import LocalSecrets, is_plain_text
+from waggle.secretscan.local_values import LocalSecrets, is_line_of_ordinary_words
 from waggle.store.identity import load_current_identity, resolve_agent_fields
 from waggle.store.journal import ClockAheadError, Journal, PendingLine
 from waggle.system import print_line
@@ -70,7 +70,7 @@ def _parse_vote(
     ):
         return None
     reason = options.get("--reason", "")
-    is_safe = len(reason) <= REASON_CHARS_MAX and is_plain_text(reason)
+    is_safe = len(reason) <= REASON_CHARS_MAX and is_line_of_ordinary_words(reason)
     return (positionals[0], scores[0]) if is_safe else None
 
 
@@ -90,7 +90,7 @@ def _build_request_fields(
     return fields
 
 
-def _resolve_candidate(
+def _find_candidate_id_and_latest_time(
     store_dir: str, space: str, prefix: str, journal: Journal
 ) -> tuple[str, int] | None:
     """Return the candidate's full id and the latest timestamp in the view.
@@ -132,7 +132,9 @@ def try_fast_vote(arguments: Sequence[str]) -> int | None:
             environ, options.get("--as"), options.get("--model"), options.get("--vendor")
         )
         key = validate_caller_key(options.get("--key"))
-        resolved = _resolve_candidate(store_dir, space, normalize_id_prefix(prefix), journal)
+        resolved = _find_candidate_id_and_latest_time(
+            store_dir, space, normalize_id_prefix(prefix), journal
+        )
         reason = options.get("--reason")
         free_text = " ".join((*by.values(), key or "", reason or ""))
         is_secret = LocalSecrets(repository.work_tree, environ).has_secret_in(free_text)

@@ -91,7 +91,7 @@ TOPIC_NAMES = (*TOPICS, "all", "exit-codes")
 FOOTER = f"More: waggle help {' | '.join(TOPIC_NAMES)}"
 
 
-def get_summary(name: str) -> str:
+def get_command_summary(name: str) -> str:
     """Return the one-line summary of the command or group called `name`."""
     return GROUP_SUMMARIES.get(name) or load_command(name).summary
 
@@ -103,7 +103,7 @@ def write_command_sections(
     width = max(len(name) for names in sections.values() for name in names)
     for title, names in sections.items():
         with formatter.section(title):
-            formatter.write_dl([(name.ljust(width), get_summary(name)) for name in names])
+            formatter.write_dl([(name.ljust(width), get_command_summary(name)) for name in names])
 
 
 def write_topic(formatter: click.HelpFormatter, name: str) -> None:

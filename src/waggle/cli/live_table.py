@@ -213,7 +213,7 @@ def print_plain_event(event: Event) -> None:
         print_line(replace_control_chars(row))
 
 
-def print_brief_event(event: Event) -> None:
+def print_event_if_important(event: Event) -> None:
     """Print `event` only if it is a heading, a problem or the end of an agent's run."""
     if event.event == "ended":
         seconds = (event.duration_ms or 0) / 1000
@@ -232,6 +232,6 @@ def create_race_listener(
     """
     console = Console()
     if not console.is_terminal:
-        return (print_brief_event if brief else print_plain_event), lambda: None
+        return (print_event_if_important if brief else print_plain_event), lambda: None
     table = LiveTable(console)
     return table.handle_event, table.finish

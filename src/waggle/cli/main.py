@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle import system
-from waggle.cli.fast_parser import parse_fast
+from waggle.cli.fast_parser import try_parse_without_click
 from waggle.commands.context import Context
 from waggle.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
 from waggle.commands.parameters import ParsedCommand
@@ -67,7 +67,7 @@ def run_command_line(
     agent what runs outside its sandbox.
     """
     try:
-        parsed: ParsedCommand | int | None = parse_fast(argv)
+        parsed: ParsedCommand | int | None = try_parse_without_click(argv)
         if parsed is None:
             from waggle.cli import click_app
 
@@ -129,7 +129,7 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
         if self.wants_token:
             return session_wait.get_view_token(context.space)
         return (
-            session_wait.get_write_token(context.space)
+            session_wait.get_own_log_session_token(context.space)
             if operation.writes and context.has_open_space
             else None
         )
@@ -262,7 +262,7 @@ def _create_event_listener(
 ) -> tuple[Callable[[Event], None], Callable[[], None]]:
     """Return an event listener (JSON lines, live table or plain lines) and its finalizer."""
     if operation.progress_style == "events" and not as_json:
-        return _print_event, lambda: None
+        return _print_daemon_or_queue_event, lambda: None
     if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
         return _print_progress, lambda: None
     if operation.progress_style in {"nothing", "progress"}:
@@ -282,14 +282,14 @@ _NOISY_EVENTS = frozenset({"doing", "checkpoint", "checking", "check"})
 """Step-by-step agent activity, which is too verbose to print for a whole queue run."""
 
 
-def _print_event(event: Event) -> None:
+def _print_daemon_or_queue_event(event: Event) -> None:
     """Print one line for an event of the sync daemon or a queue run."""
     if event.event in _NOISY_EVENTS:
         return
     if event.event == "page":
         print_line(event.message or "")
         return
-    label = _describe_outcome(event) if event.event == "ended" else event.event
+    label = _get_run_outcome_label(event) if event.event == "ended" else event.event
     # The test output below a failure's first line is meant for the next agent.
     message = (
         (event.message or "").partition("\n")[0] if event.verdict == "failed" else event.message
@@ -298,12 +298,12 @@ def _print_event(event: Event) -> None:
     details = ": ".join(filter(None, parts))
     print_line(
         replace_control_chars(
-            f"{system.format_clock_time()}  {label.replace('_', ' '):<8} {details}"
+            f"{system.format_current_time()}  {label.replace('_', ' '):<8} {details}"
         )
     )
 
 
-def _describe_outcome(event: Event) -> str:
+def _get_run_outcome_label(event: Event) -> str:
     """Return a one-word label for how an agent's run ended."""
     if event.question:
         return "question"

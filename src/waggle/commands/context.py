@@ -10,7 +10,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from waggle.commands.idempotency import digest_request, has_same_caller_fields, owns_legacy_key
+from waggle.commands.idempotency import (
+    digest_request,
+    has_same_caller_fields,
+    has_written_under_legacy_key,
+)
 from waggle.errors import WaggleError
 from waggle.git.locate import (
     Repository,
@@ -130,7 +134,7 @@ class Context:
         self._space: LocalSpace | None = None
         self._space_is_borrowed = False
 
-    def borrow_space(self, space: LocalSpace) -> None:
+    def use_already_open_space(self, space: LocalSpace) -> None:
         """Use a space that is already open, and leave it open afterwards."""
         self._space, self._space_is_borrowed = space, True
 
@@ -144,7 +148,7 @@ class Context:
             self._request_digest = digest_request(operation.name, request, self.environ)
             if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
                 # Check the key first, because a command may have many side effects.
-                _ = self.previous_write
+                _ = self.earlier_write_with_same_key
         previous_write = self._last_write
         try:
             return operation.run(self, request)
@@ -222,7 +226,7 @@ class Context:
     @property
     def subdirectory(self) -> str:
         """The current directory relative to the working tree's root; "" at the root."""
-        root = self.current_repository.work_tree
+        root = self.cwd_repository.work_tree
         relative = (
             os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(root)) if root else ""
         )
@@ -232,30 +236,30 @@ class Context:
         """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
         from waggle.testrunner.command_paths import make_command_portable
 
-        roots = self.repository.work_tree, self.current_repository.work_tree
+        roots = self.repository.work_tree, self.cwd_repository.work_tree
         home = self.environ.get("HOME") or os.path.expanduser("~")
         up = os.path.relpath(os.curdir, directory or os.curdir)
         return make_command_portable(command, tuple(filter(None, roots)), home, relative_root=up)
 
-    def resolve_typed_command(self, command: str) -> str:
+    def make_cwd_command_portable(self, command: str) -> str:
         """Make a command typed in the current directory portable; raise `invalid`."""
         if not self.subdirectory:
             return self.make_command_portable(command)
         from waggle.testrunner.relative_paths import infer_command_dir, prepend_cd
 
         directory = infer_command_dir(
-            command, self.current_repository.work_tree or "", self.subdirectory
+            command, self.cwd_repository.work_tree or "", self.subdirectory
         )
         return prepend_cd(directory, self.make_command_portable(command, directory))
 
-    def resolve_globs(self, patterns: tuple[str, ...]) -> tuple[str, ...]:
+    def make_globs_root_relative(self, patterns: tuple[str, ...]) -> tuple[str, ...]:
         """Return `patterns` relative to the repository root."""
         if not patterns or not self.subdirectory:
             return patterns
         from waggle.testrunner.relative_paths import rebase_glob_to_root
 
         return tuple(
-            rebase_glob_to_root(pattern, self.current_repository.work_tree or "", self.subdirectory)
+            rebase_glob_to_root(pattern, self.cwd_repository.work_tree or "", self.subdirectory)
             for pattern in patterns
         )
 
@@ -265,7 +269,7 @@ class Context:
 
         return capture.snapshot_work_tree(self.repository, base)
 
-    def format_command(self, arguments: str) -> str:
+    def format_follow_up_command(self, arguments: str) -> str:
         """Return a follow-up command for the caller, including the agent name that it gave.
 
         A long name is left for the caller to add, because it would dominate the output.
@@ -279,14 +283,14 @@ class Context:
     @property
     def repository(self) -> Repository:
         """The repository that holds the store, with the caller's working tree."""
-        return self._require_trusted(find_store_repository(self.cwd, self.environ))
+        return self._require_git_safe_repository(find_store_repository(self.cwd, self.environ))
 
     @property
-    def current_repository(self) -> Repository:
+    def cwd_repository(self) -> Repository:
         """The repository that contains the current directory, which may be an agent's clone."""
-        return self._require_trusted(find_repository(self.cwd, self.environ))
+        return self._require_git_safe_repository(find_repository(self.cwd, self.environ))
 
-    def _require_trusted(self, repository: Repository) -> Repository:
+    def _require_git_safe_repository(self, repository: Repository) -> Repository:
         """Return `repository`; raise `environment` if git refuses to work in it."""
         if is_owned_by_other_user(repository, self.environ):
             from waggle.git.subprocess_git import check_safe_directory
@@ -311,7 +315,7 @@ class Context:
         return False
 
     @property
-    def may_run_commands(self) -> bool:
+    def may_specify_programs(self) -> bool:
         """Whether the caller may specify a program for waggle to run."""
         return True
 
@@ -454,7 +458,7 @@ class Context:
             ) from error
         return directory
 
-    def owns_task(self, task: Task) -> bool:
+    def is_task_from_this_device(self, task: Task) -> bool:
         """Return whether `task` was added on this device. Only such tasks' commands run here."""
         return task.by.startswith(f"{self.space.replica}/")
 
@@ -468,9 +472,13 @@ class Context:
         A repeated idempotency key appends nothing and returns the first write. Raises `invalid` if
         that write had different content, and otherwise the errors of the space's `append_all`.
         """
-        written = self.previous_write if extra_bodies else None  # The extra entries have no key.
+        written = (
+            self.earlier_write_with_same_key if extra_bodies else None
+        )  # The extra entries have no key.
         if written is None:
-            first_draft = Draft(body=body, key=self.get_journal_key(), content=content or {})
+            first_draft = Draft(
+                body=body, key=self.get_stored_idempotency_key(), content=content or {}
+            )
             drafts = [first_draft, *(Draft(body=extra) for extra in extra_bodies)]
             written = self.space.append_all(drafts, self.agent)[0]
         if written.fresh:
@@ -481,23 +489,23 @@ class Context:
             raise make_key_reused_error(self.key or "", written.id)
         return written, recorded
 
-    def get_journal_key(self, part: str = "") -> str | None:
+    def get_stored_idempotency_key(self, part: str = "") -> str | None:
         """Return the idempotency key as the journal stores it; `part` tells entries apart."""
         if self.key is None:
             return None
         legacy_key = f"{self.key}/{part}" if part else self.key
-        if owns_legacy_key(self.space, legacy_key, self.agent.name):
+        if has_written_under_legacy_key(self.space, legacy_key, self.agent.name):
             return legacy_key
         return format_caller_key(self.agent.name, self.key, self._request_digest, part)
 
     @property
-    def previous_write(self) -> Written | None:
+    def earlier_write_with_same_key(self) -> Written | None:
         """The earlier write with this idempotency key; None if the key is new or absent.
 
         Raises `invalid` if the key was used for another request. Only commands that read before
         they write need this; the journal handles all other cases.
         """
-        key = self.get_journal_key()
+        key = self.get_stored_idempotency_key()
         return self.space.journal.find_by_key(self.space.name, key) if key else None
 
     def read_recorded_body(self, written: Written, kind: type[B]) -> B:

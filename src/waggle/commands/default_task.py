@@ -6,7 +6,7 @@ import sqlite3
 from functools import partial
 
 from waggle.errors import WaggleError
-from waggle.state.runs import find_race_task
+from waggle.state.runs import find_task_writer_was_racing_on
 from waggle.state.tasks import Task, find_default_task, find_task
 from waggle.view.trust import get_trusted_replicas
 
@@ -28,5 +28,5 @@ def select_default_task(db: sqlite3.Connection, replica: str, *, with_candidates
         raise WaggleError(
             "not_found", "there are no tasks yet", "Add one with `waggle task add TITLE`."
         )
-    race = find_race_task(db, task.by, task.at)
+    race = find_task_writer_was_racing_on(db, task.by, task.at)
     return find_task(db, race) if race else task

@@ -41,7 +41,7 @@ def digest_request(command: str, request: Struct, environ: Mapping[str, str]) ->
     return hash_request(command, arguments)
 
 
-def owns_legacy_key(space: LocalSpace, key: str, agent: str) -> bool:
+def has_written_under_legacy_key(space: LocalSpace, key: str, agent: str) -> bool:
     """Return whether `agent` wrote an entry under `key` as earlier versions stored it.
 
     Earlier versions stored the key unchanged, shared by all agents.

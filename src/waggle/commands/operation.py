@@ -195,23 +195,23 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
     @property
     def description(self) -> str:
         """The command's whole help text on one line, from its docstring."""
-        return " ".join(self.paragraphs)
+        return " ".join(self.help_paragraphs)
 
     @property
-    def paragraphs(self) -> list[str]:
+    def help_paragraphs(self) -> list[str]:
         """The paragraphs of the help text, each on one line. The first is the summary."""
         return [" ".join(text.split()) for text in (self.function.__doc__ or "").split("\n\n")]
 
     @property
     def summary(self) -> str:
         """The first line of the help text, without its period, for lists of commands."""
-        return self.paragraphs[0].removesuffix(".")
+        return self.help_paragraphs[0].removesuffix(".")
 
     def __call__(self, context: Context, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(context, *args, **kwargs)
 
     @cached_property
-    def _hints(self) -> dict[str, Any]:
+    def _parameter_types(self) -> dict[str, Any]:
         """The annotated types of all parameters except the context."""
         (_context, *parameters, _result) = get_type_hints(
             self.function, include_extras=True
@@ -223,7 +223,7 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
         """The default values of the optional parameters."""
         function = cast("FunctionType", self.function)
         positional_defaults = function.__defaults__ or ()  # for the last positional parameters
-        names = [*self._hints][: function.__code__.co_argcount - 1]
+        names = [*self._parameter_types][: function.__code__.co_argcount - 1]
         defaulted_names = names[len(names) - len(positional_defaults) :]
         return {
             **dict(zip(defaulted_names, positional_defaults, strict=True)),
@@ -233,7 +233,7 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
     @cached_property
     def _options_type(self) -> type[Struct] | None:
         """The Struct whose fields are the command's options, if it has one."""
-        types = list(self._hints.values())
+        types = list(self._parameter_types.values())
         is_single_struct = (
             len(types) == 1 and isinstance(types[0], type) and issubclass(types[0], Struct)
         )
@@ -249,7 +249,7 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
             self.function.__name__,
             [
                 (name.rstrip("_"), hint, defaults.get(name, msgspec.NODEFAULT))
-                for name, hint in self._hints.items()
+                for name, hint in self._parameter_types.items()
             ],
             namespace={"__doc__": self.description},
             frozen=True,
@@ -264,7 +264,7 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
     def run(self, context: Context, request: Any) -> R:  # noqa: ANN401 - the type depends on the command
         if self._options_type is not None:
             return self.function(context, request)  # type: ignore[call-arg]
-        arguments = {name: getattr(request, name.rstrip("_")) for name in self._hints}
+        arguments = {name: getattr(request, name.rstrip("_")) for name in self._parameter_types}
         return self.function(context, **arguments)  # type: ignore[call-arg]
 
 

@@ -57,8 +57,8 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
 
     Raises `not_found` if a path in `options` does not exist.
     """
-    writable = (*options.writable, *_read_path_list(context, "WAGGLE_WRITABLE"))
-    readable = (*options.readable, *_read_path_list(context, "WAGGLE_READABLE"))
+    writable = (*options.writable, *_read_paths_from_env_var(context, "WAGGLE_WRITABLE"))
+    readable = (*options.readable, *_read_paths_from_env_var(context, "WAGGLE_READABLE"))
     access = SandboxAccess(
         writable=tuple(os.path.join(context.cwd, path) for path in writable),
         readable=tuple(os.path.join(context.cwd, path) for path in readable),
@@ -71,11 +71,11 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
     return TestEnvironment(repository=context.repository, sandbox=sandbox, environ=context.environ)
 
 
-def build_environments(
+def build_environment_cache(
     context: Context, task: Task, directory: str, setup: str | None = None
 ) -> EnvironmentCache:
     """Return a task's test environments under `directory`; `setup` overrides the task's."""
-    setup = setup or (task.body.setup if context.owns_task(task) else None)
+    setup = setup or (task.body.setup if context.is_task_from_this_device(task) else None)
     return EnvironmentCache(
         build_test_environment(context, SandboxOptions()),
         setup,
@@ -85,5 +85,5 @@ def build_environments(
     )
 
 
-def _read_path_list(context: Context, variable: str) -> list[str]:
+def _read_paths_from_env_var(context: Context, variable: str) -> list[str]:
     return [path for path in context.environ.get(variable, "").split(os.pathsep) if path]

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from waggle.workqueue.snapshot import Snapshot
 
 
-def take_snapshot(context: Context) -> Snapshot:
+def rebuild_queue_snapshot(context: Context) -> Snapshot:
     """Rebuild the branches on the most recently used target, without running agents or tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.merge.tree_merge import MergeCache
@@ -21,7 +21,7 @@ def take_snapshot(context: Context) -> Snapshot:
     repository = context.repository
     settings = target.load_settings(repository.store_dir) or target.WorkSettings()
     last_snapshot = status_cache.load_status(repository.store_dir)
-    onto = target.resolve_target(
+    onto = target.fetch_target_branch(
         repository, last_snapshot.onto if last_snapshot else settings.onto, context.environ
     )
     required = tuple(
@@ -43,7 +43,7 @@ def refresh_snapshot(context: Context) -> Snapshot | None:
     if status_cache.load_status(context.space.store_dir) is None:
         return None
     try:
-        return take_snapshot(context)
+        return rebuild_queue_snapshot(context)
     except WaggleError as error:
         context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None

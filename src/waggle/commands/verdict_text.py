@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.ranking.verdicts import NAMES_MAX, Verdict, format_verdict_label, list_evidence
+from waggle.ranking.verdicts import NAMES_MAX, Verdict, format_verdict_label, iter_evidence_lines
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 
 NAMES_SHOWN = 3
@@ -32,7 +32,7 @@ def format_label(verdict: Verdict | None, *, accepted: bool = False) -> str:
     return f"{label} but approved" if accepted and not verdict.is_accepted else label
 
 
-def format_caveat(verdict: Verdict | None) -> str:
+def format_unverified_warning(verdict: Verdict | None) -> str:
     """Return a warning if no test and no approval vouches for the candidate, or else ""."""
     return _CAVEATS.get(format_label(verdict), "")
 
@@ -41,7 +41,7 @@ def format_reason(verdict: Verdict | None) -> str:
     """Return the sentence that explains `verdict`, safe to print."""
     if verdict is None or (verdict.kind == "verified" and verdict.proving_tests):
         return ""  # The evidence already explains it.
-    return format_caveat(verdict) or sanitize_line(verdict.reason, len(verdict.reason))
+    return format_unverified_warning(verdict) or sanitize_line(verdict.reason, len(verdict.reason))
 
 
 def format_verdict_lines(
@@ -71,7 +71,7 @@ def format_evidence(
         return
     if brief:
         verdict = replace(verdict, already_failing=())
-    for line in list_evidence(verdict, NAMES_SHOWN if brief else NAMES_MAX):
+    for line in iter_evidence_lines(verdict, NAMES_SHOWN if brief else NAMES_MAX):
         if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
             yield sanitize_line(line, len(line))
 
@@ -98,7 +98,7 @@ def quote_lines(text: str) -> Iterator[str]:
         yield f"  | {sanitize_line(line, len(line))}".rstrip()
 
 
-def format_with_reason(heading: str, reason: str) -> Iterator[str]:
+def format_heading_with_reason(heading: str, reason: str) -> Iterator[str]:
     """Yield `heading` and the whole `reason`, which is quoted below it if it has several lines."""
     reason = reason.strip()
     if len(reason.splitlines()) > 1:

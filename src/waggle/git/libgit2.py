@@ -66,7 +66,7 @@ class LibgitRefs:
         pairs = (row.split(" ", 1) for row in rows if row)
         return {name: oid for oid, name in pairs}
 
-    def list_rare_refs(self, *prefixes: str) -> dict[str, str]:
+    def list_refs_likely_absent(self, *prefixes: str) -> dict[str, str]:
         """List refs like `list_refs`, but without running git if none can exist."""
         return self.list_refs(*prefixes) if may_have_refs(self._common_dir, *prefixes) else {}
 
@@ -282,7 +282,7 @@ class Objects(Repo):
         try:
             odb, name = self.library.odb, pygit2.Oid(hex=oid)
             if bytes_max is not None:
-                _check_size(oid, odb.read_header(name)[1], bytes_max)
+                _require_size_within_limit(oid, odb.read_header(name)[1], bytes_max)
             type_code, data = odb.read(name)
             return _KINDS[type_code - 1], data
         except TooLargeError:
@@ -299,7 +299,9 @@ class Objects(Repo):
         try:
             with open(self._get_loose_path(oid), "rb") as file:
                 if bytes_max is not None:
-                    _check_size(oid, _parse_loose_size(file.read(_HEADER_BYTES)), bytes_max)
+                    _require_size_within_limit(
+                        oid, _parse_loose_size(file.read(_HEADER_BYTES)), bytes_max
+                    )
                     file.seek(0)
                 compressed = file.read()
         except FileNotFoundError:
@@ -325,7 +327,7 @@ class Objects(Repo):
     def _read_with_git(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
         """Read an object with `git cat-file`, checking its size first if there is a limit."""
         if bytes_max is not None:
-            _check_size(oid, self._run_cat_file(oid, "--batch-check")[1], bytes_max)
+            _require_size_within_limit(oid, self._run_cat_file(oid, "--batch-check")[1], bytes_max)
         kind, _, data = self._run_cat_file(oid, "--batch")
         return kind, data[:-1]
 
@@ -367,7 +369,9 @@ class Objects(Repo):
         rows = [row.split(b" ", 1) for row in tips.splitlines()]
         waggle_tips = [oid.decode() for oid, name in rows if name.startswith(b"refs/waggle")]
         # A ref whose segment is missing excludes nothing; the next journal commit repairs it.
-        excluded = [oid for oid in dict.fromkeys([*waggle_tips, *older]) if self.is_readable(oid)]
+        excluded = [
+            oid for oid in dict.fromkeys([*waggle_tips, *older]) if self.is_object_readable(oid)
+        ]
         excluded += self._filter_present_objects(
             {oid for oid, name in rows if not name.startswith(b"refs/waggle")}
         )
@@ -389,7 +393,7 @@ class Objects(Repo):
         rows = self.git.run(*rev_list_args, data=query).decode().split("\n")
         return {oid: parents for oid, *parents in map(str.split, filter(None, rows))}
 
-    def measure_objects_excluding(
+    def measure_disk_usage_excluding(
         self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()
     ) -> int:
         """Return the disk usage of `commits`, excluding `older` and the refs under `prefixes`."""
@@ -480,7 +484,7 @@ def _parse_loose_size(deflated: bytes) -> int:
     return int(size) if size.isdigit() else 0
 
 
-def _check_size(oid: str, size: int, bytes_max: int) -> None:
+def _require_size_within_limit(oid: str, size: int, bytes_max: int) -> None:
     if size > bytes_max:
         raise TooLargeError(oid, size, bytes_max)
 

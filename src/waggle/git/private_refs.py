@@ -36,7 +36,7 @@ def format_private_ref(kind: PrivateKind, *parts: str) -> str:
 def list_private_refs(refs: Refs, kind: PrivateKind, *parts: str) -> dict[str, str]:
     """Return the private refs whose names start with `parts`, mapping names to object ids."""
     return filter_private_refs(
-        refs.list_rare_refs(*get_private_ref_patterns(kind, *parts)), kind, *parts
+        refs.list_refs_likely_absent(*get_private_ref_patterns(kind, *parts)), kind, *parts
     )
 
 
@@ -53,7 +53,9 @@ def filter_private_refs(
         pattern.removesuffix("*") for pattern in get_private_ref_patterns(kind, *parts)
     )
     return {
-        _to_comma_name(name): oid for name, oid in all_refs.items() if name.startswith(prefixes)
+        _to_comma_separated_ref_name(name): oid
+        for name, oid in all_refs.items()
+        if name.startswith(prefixes)
     }
 
 
@@ -71,11 +73,13 @@ def migrate_legacy_refs(refs: Refs, all_refs: Mapping[str, str]) -> None:
             for name, oid in legacy_refs.items()
             if not name.startswith(LEGACY_MIRROR_PREFIX)
         }
-        refs.set_refs({_to_comma_name(name): oid for name, oid in refs_to_rename.items()})
+        refs.set_refs(
+            {_to_comma_separated_ref_name(name): oid for name, oid in refs_to_rename.items()}
+        )
         refs.delete_refs([*legacy_refs])
 
 
-def _to_comma_name(name: str) -> str:
+def _to_comma_separated_ref_name(name: str) -> str:
     return "refs/" + name.removeprefix("refs/").replace("/", ",")
 
 

@@ -87,7 +87,7 @@ def find_remotes(
     remotes: list[Remote] = []
     for name in names:
         try:
-            remotes += _expand_remote(name, configured, prefix, cwd)
+            remotes += _iter_fetch_and_push_remotes(name, configured, prefix, cwd)
         except WaggleError:
             if requested:
                 raise
@@ -127,7 +127,7 @@ def _choose_default_remotes(configured: Sequence[str]) -> list[str]:
     return list(configured) if len(configured) == 1 else []
 
 
-def _expand_remote(
+def _iter_fetch_and_push_remotes(
     name: str, configured: Mapping[str, _RemoteUrls], prefix: str, cwd: str
 ) -> Iterator[Remote]:
     """Yield the remote called `name`, followed by one for each of its separate push URLs.
@@ -231,7 +231,7 @@ class Mirror(Struct, frozen=True, kw_only=True):
         """Return the refs under `ref_dir`, with that prefix removed from their names."""
         return select_refs_under(ref_dir, self.refs)
 
-    def with_rejected(self, rejected: Mapping[str, RejectedRef]) -> Mirror:
+    def with_refs_marked_bad(self, rejected: Mapping[str, RejectedRef]) -> Mirror:
         """Return a copy in which the `rejected` refs are moved from `refs` to `bad`."""
         accepted = {name: oid for name, oid in self.refs.items() if name not in rejected}
         return replace(
@@ -265,7 +265,7 @@ class LocalState(Struct, frozen=True, kw_only=True):
     """The size limit for the content of one entry."""
 
 
-def plan_fetch(
+def compute_mirror_after_fetch(
     local_state: LocalState, advertised: Mapping[str, str], ref_dirs: Sequence[str]
 ) -> Mirror:
     """Return the mirror that results from fetching the `advertised` refs under `ref_dirs`."""

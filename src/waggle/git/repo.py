@@ -36,7 +36,7 @@ class Refs(Protocol):
         """
 
     @abstractmethod
-    def list_rare_refs(self, *prefixes: str) -> dict[str, str]:
+    def list_refs_likely_absent(self, *prefixes: str) -> dict[str, str]:
         """List refs like `list_refs`, optimized for the common case that there are none."""
 
     @abstractmethod
@@ -138,7 +138,7 @@ class Repo(Protocol):
         except TooLargeError:
             return False  # ordinary commits are small; larger ones travel only through git
 
-    def is_readable(self, oid: str) -> bool:
+    def is_object_readable(self, oid: str) -> bool:
         try:
             self.read_object(oid)
         except MissingObjectError:

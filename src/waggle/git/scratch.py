@@ -156,7 +156,7 @@ class ScratchRepository:
             raise GitFailedError(arguments, status, "")
         listing, _, messages = output.partition(b"\0\0")
         tree, _, stages = listing.partition(b"\0")
-        return _parse_outcome(status, tree.decode(), stages, messages)
+        return _parse_merge_outcome(status, tree.decode(), stages, messages)
 
     def _merge_in_sparse_checkout(self) -> MergeOutcome:
         """Run `git merge` itself, with nothing but .gitattributes files checked out."""
@@ -168,7 +168,9 @@ class ScratchRepository:
             "merge", "--strategy=ort", "--no-ff", "--no-commit", self._theirs, ok_statuses=(0, 1)
         )
         tree = self.git.run_text("rev-parse", "--verify", "AUTO_MERGE")
-        return _parse_outcome(status, tree, self.git.run("ls-files", "--unmerged", "-z"), messages)
+        return _parse_merge_outcome(
+            status, tree, self.git.run("ls-files", "--unmerged", "-z"), messages
+        )
 
 
 def _add_commit(pack: Pack, tree: str, parent_line: str, message: str) -> str:
@@ -177,7 +179,7 @@ def _add_commit(pack: Pack, tree: str, parent_line: str, message: str) -> str:
     return pack.add("commit", header + identities + f"\n{message}\n".encode())
 
 
-def _parse_outcome(status: int, tree: str, stages: bytes, messages: bytes) -> MergeOutcome:
+def _parse_merge_outcome(status: int, tree: str, stages: bytes, messages: bytes) -> MergeOutcome:
     """Parse the unmerged index entries and the messages of a merge."""
     modes = dict[str, list[bytes]]()
     for record in stages.split(b"\0"):

@@ -22,7 +22,14 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX
-from waggle.git.remote import LocalState, Mirror, RejectedRef, Remote, list_log_refs, plan_fetch
+from waggle.git.remote import (
+    LocalState,
+    Mirror,
+    RejectedRef,
+    Remote,
+    compute_mirror_after_fetch,
+    list_log_refs,
+)
 from waggle.git.remote_errors import (
     REMOTE_WIDE_KINDS,
     Trouble,
@@ -87,7 +94,7 @@ def build_noninteractive_env(environ: Mapping[str, str]) -> dict[str, str]:
     return env
 
 
-def build_config_args(remote: Remote) -> list[str]:
+def build_remote_config_args(remote: Remote) -> list[str]:
     """Return the `-c` options for a remote, which is either configured in git or a URL.
 
     A URL may come from an untrusted source, so it must never run a command (`ext::sh -c ...`),
@@ -110,14 +117,14 @@ def parse_push_porcelain(stdout: str, stderr: str) -> dict[str, Trouble | None]:
         name = refspec.partition(":")[2]
         if flag == "!":
             outcomes[name] = classify_remote_failure(
-                f"{stderr}\n{summary}" if _is_vague_summary(summary) else summary, 1
+                f"{stderr}\n{summary}" if _is_rejection_reason_in_stderr(summary) else summary, 1
             )
         else:
             outcomes[name] = None
     return outcomes
 
 
-def _is_vague_summary(summary: str) -> bool:
+def _is_rejection_reason_in_stderr(summary: str) -> bool:
     """Return whether the actual reason for a rejection is in the host's stderr output."""
     return "declined" in summary or "remote rejected" in summary or "failure" in summary
 
@@ -255,8 +262,10 @@ class Transport:
             advertised = self._list_refs(job, remote, ref_dirs)
             if isinstance(advertised, Trouble):
                 return FetchResult(failure=advertised, mirror=local_state.mirror)
-            other_prefix = "" if advertised else self._find_other_prefix(job, remote, ref_dirs)
-            planned = plan_fetch(local_state, advertised, ref_dirs)
+            other_prefix = (
+                "" if advertised else self._find_other_prefix_with_logs(job, remote, ref_dirs)
+            )
+            planned = compute_mirror_after_fetch(local_state, advertised, ref_dirs)
             wanted = self._find_refs_to_fetch(local_state.mirror, planned, ref_dirs)
             bytes_max = FETCH_SIZE_FACTOR * local_state.entry_bytes
             outcome = fetch_with_bisection(
@@ -272,10 +281,12 @@ class Transport:
             name: local_state.mirror.refs.get(name, "")
             for name in {*wanted} - outcome.fetched - {*rejected}
         }
-        mirror = planned.with_rejected(rejected).with_updated_refs(unfetched)
+        mirror = planned.with_refs_marked_bad(rejected).with_updated_refs(unfetched)
         return FetchResult(failure=outcome.failure, mirror=mirror, other_prefix=other_prefix)
 
-    def _find_other_prefix(self, job: Job, remote: Remote, ref_dirs: Sequence[str]) -> str:
+    def _find_other_prefix_with_logs(
+        self, job: Job, remote: Remote, ref_dirs: Sequence[str]
+    ) -> str:
         """Return the other prefix under which the remote has logs, or ""."""
         for prefix in LOG_REF_PREFIXES:
             other_dirs = [
@@ -424,7 +435,7 @@ class Transport:
             time.sleep(HOST_LAG_S / HOST_LAG_POLLS if polls_left else 0)
         return make_remote_failure("layout", f"it accepted {name} but does not allow fetching it")
 
-    def delete_ref(self, remote: Remote, name: str) -> bool:
+    def delete_probe_ref(self, remote: Remote, name: str) -> bool:
         """Delete a probe ref (never a log) on the remote and return whether that succeeded."""
         with self._open_job() as job:
             return (
@@ -477,7 +488,7 @@ def run_remote_command(
 
     `file_bytes_max` limits the size of the files that git may write; 0 means no limit.
     """
-    command = git.build_command([*build_config_args(remote), *args])
+    command = git.build_command([*build_remote_config_args(remote), *args])
     try:
         return job.run(
             wrap_with_file_size_limit(command, file_bytes_max) if file_bytes_max else command
@@ -568,5 +579,5 @@ def _probe_prefix(transport: Transport, remote: Remote, name: str, commit: str) 
     if failure is not None:
         return PrefixSupport(prefix=remote.prefix, failure=failure, leftover_ref=None)
     hidden_failure = transport.detect_hidden_ref(remote, ref)
-    leftover_ref = None if transport.delete_ref(remote, ref) else ref
+    leftover_ref = None if transport.delete_probe_ref(remote, ref) else ref
     return PrefixSupport(prefix=remote.prefix, failure=hidden_failure, leftover_ref=leftover_ref)

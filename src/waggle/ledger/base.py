@@ -42,7 +42,7 @@ def make_moved_error(old: str, new: str) -> WaggleError:
     )
 
 
-def make_closed_error(address: str) -> WaggleError:
+def make_closed_address_reuse_error(address: str) -> WaggleError:
     """Return the error for reusing a closed ledger's address, which could revive old values."""
     return WaggleError(
         "environment",
@@ -70,7 +70,7 @@ def make_no_response_error(address: str, reason: str, code: str) -> WaggleError:
     )
 
 
-def make_not_run_error(error: WaggleError) -> WaggleError:
+def to_not_run_error(error: WaggleError) -> WaggleError:
     """Return the `not_run` error for something that did not run because of a ledger error."""
     reason = error.message.partition("; nothing was ")[0]
     return WaggleError("not_run", f"{reason}; nothing was run", error.next_step)

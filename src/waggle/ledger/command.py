@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError, wrap_unexpected_error
 from waggle.ledger import effects
-from waggle.ledger.base import make_not_run_error
+from waggle.ledger.base import to_not_run_error
 from waggle.ledger.effects import Effect
 from waggle.ledger.once import LOCAL_POLL_INTERVAL_S, EffectDirectory, OnceRequest
 from waggle.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
@@ -71,7 +71,7 @@ def run_command_once(
     read_fd, write_fd = os.pipe()
     runner_pid = os.fork()
     if runner_pid == 0:
-        _run_detached(
+        _become_detached_runner(
             read_fd,
             write_fd,
             lambda send_report: _run_or_follow_attempt(
@@ -148,7 +148,7 @@ def _tail_output(output_prefix: str, on_output: OutputCallback) -> Iterator[None
 # --- runner ----------------------------------------------------------------------------------
 
 
-def _run_detached(
+def _become_detached_runner(
     read_fd: int, write_fd: int, attempt: Callable[[Callable[[_RunnerReport], None]], CommandResult]
 ) -> NoReturn:
     """Act as the runner process: start a new session and keep only the caller's environment."""
@@ -207,7 +207,7 @@ def _run_or_follow_attempt(
             if error.code != "busy":
                 raise
         # Another call on this device is running the effect, so share its outcome.
-        run = effect_dir.find_running_attempt()
+        run = effect_dir.find_running_attempt_id()
         if run is not None and run != followed_run:
             followed_run = run
             send_report(_RunnerReport(follow=effect_dir.get_path(run)))
@@ -239,7 +239,7 @@ def _begin_attempt(effect_dir: EffectDirectory, request: OnceRequest) -> Effect:
     except WaggleError as error:
         if error.code in {"undecided", "invalid", "not_run"}:
             raise
-        raise make_not_run_error(error) from error
+        raise to_not_run_error(error) from error
 
 
 def _execute_attempt(

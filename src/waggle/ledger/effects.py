@@ -55,7 +55,7 @@ def classify_exit_status(exit_status: int) -> State:
     return {0: "done", EXIT_NOTHING_HAPPENED: "open"}.get(exit_status, "in doubt")  # type: ignore[return-value]
 
 
-def begin_attempt(
+def build_next_attempt(
     previous: Effect | None,
     *,
     command_digest: str,

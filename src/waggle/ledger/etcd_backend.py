@@ -27,7 +27,7 @@ from waggle.ledger.base import (
     ConflictResolver,
     Ledger,
     WriteConflictError,
-    make_closed_error,
+    make_closed_address_reuse_error,
     make_missing_error,
     make_moved_error,
     make_no_response_error,
@@ -88,7 +88,9 @@ class EtcdLedger(Ledger):
         request = {"key": _encode_base64(start)}
         if is_prefix:
             request["range_end"] = _encode_base64(start[:-1] + bytes([start[-1] + 1]))
-        pairs = self._send_request("kv/range", request, "unreachable")[0].get("kvs", ())
+        pairs = self._send_request_with_failover("kv/range", request, "unreachable")[0].get(
+            "kvs", ()
+        )
         prefix_length = len(self._build_storage_key(""))
         return {
             _decode_base64(pair["key"])[prefix_length:].decode(): _decode_base64(
@@ -131,7 +133,7 @@ class EtcdLedger(Ledger):
         Returns whether it was set, the current values of the key and of the status key if it was
         not, and whether the request was sent again after a lost response.
         """
-        response, was_retried = self._send_request(
+        response, was_retried = self._send_request_with_failover(
             "kv/txn",
             {
                 "compare": conditions,
@@ -166,7 +168,7 @@ class EtcdLedger(Ledger):
 
     def check_move_target(self) -> None:
         if self._read_status() not in {None, _OPEN, _FILLING}:
-            raise make_closed_error(self.address)
+            raise make_closed_address_reuse_error(self.address)
 
     def initialize(self, values: Mapping[str, bytes]) -> None:
         """Create the ledger, and accept no other writes until all `values` are stored."""
@@ -199,9 +201,9 @@ class EtcdLedger(Ledger):
         return self.fetch_values("")
 
     def _read_status(self) -> bytes | None:
-        pairs = self._send_request("kv/range", {"key": self._status_key}, "unreachable")[0].get(
-            "kvs", ()
-        )
+        pairs = self._send_request_with_failover(
+            "kv/range", {"key": self._status_key}, "unreachable"
+        )[0].get("kvs", ())
         return _decode_base64(pairs[0]["value"]) if pairs else None
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
@@ -216,7 +218,7 @@ class EtcdLedger(Ledger):
 
     # --- jSON gateway -----------------------------------------------------------------------------
 
-    def _send_request(
+    def _send_request_with_failover(
         self, endpoint: str, request: Mapping[str, Any], code: str
     ) -> tuple[dict[str, Any], bool]:
         """Try each member in turn. Return the response and whether an earlier one was lost."""

@@ -132,10 +132,10 @@ def restore_ledger(space: LocalSpace) -> int:
 
     An effect that is done in either copy is done. Any other effect that differs is in doubt.
     """
-    return open_ledger(space).restore(_resolve_conflict)
+    return open_ledger(space).restore(_merge_diverged_values)
 
 
-def _resolve_conflict(key: str, first: bytes, second: bytes) -> bytes:
+def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
     if key.startswith(effects.PREFIX):
         return effects.encode_effect(
             effects.merge_effects(effects.decode_effect(first), effects.decode_effect(second))

@@ -35,7 +35,7 @@ from waggle.ledger.base import (
     ConflictResolver,
     Ledger,
     WriteConflictError,
-    make_closed_error,
+    make_closed_address_reuse_error,
     make_missing_error,
     make_moved_error,
     make_no_response_error,
@@ -190,7 +190,7 @@ class GitLedger(Ledger):
             if tip is None:
                 tip = self._fetch_verified_tip()
             else:  # the remote's address may have changed since
-                self._check_address(self._read_metadata(tip))
+                self._raise_if_address_changed(self._read_metadata(tip))
             deadline_ms, backoff_s = self._compute_deadline_ms(), 0.0
             while True:
                 current = self._read_value(tip, key)
@@ -366,16 +366,16 @@ class GitLedger(Ledger):
             metadata = self._read_metadata(tip)
         except (ValueError, MissingObjectError) as error:
             self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
-        if not self._is_trusted(signer):
+        if not self._is_replica_trusted(signer):
             self._raise_damaged(
                 f"was last written by {signer[:12]}, which this device does not trust"
             )
         if metadata.closed:
             raise make_moved_error(self.address, metadata.closed)
-        self._check_address(metadata)
+        self._raise_if_address_changed(metadata)
         return tip
 
-    def _check_address(self, metadata: LedgerMetadata) -> None:
+    def _raise_if_address_changed(self, metadata: LedgerMetadata) -> None:
         """Raise if the ledger is not at its original address, unless the user chose this one."""
         if metadata.at != self._expected_address and not self._is_explicit:
             raise WaggleError(
@@ -386,7 +386,7 @@ class GitLedger(Ledger):
                 f"run `waggle ledger init {self.address}`.",
             )
 
-    def _is_trusted(self, replica: str) -> bool:
+    def _is_replica_trusted(self, replica: str) -> bool:
         policy, db = self._space.view.policy, self._space.refresh_view()
         if replica in trust.load_decisions(db).distrusted:
             return False
@@ -420,7 +420,7 @@ class GitLedger(Ledger):
         with self._lock_locally():
             remote_tip = self._fetch_tip()
         if remote_tip is not None and self._read_metadata(remote_tip).closed:
-            raise make_closed_error(self.address)
+            raise make_closed_address_reuse_error(self.address)
 
     def initialize(self, values: Mapping[str, bytes]) -> None:
         """Create the ledger if it does not exist, or add the values that it is missing."""

@@ -112,17 +112,17 @@ class HostProbe:
                 ScratchRefs(self._remote, (self._raced_ref, self._idle_ref))
             )
             write_cache_file(os.path.join(self._store_dir, _STATE_FILE), scratch_refs)
-            deadline_ms = self._get_monotonic_ms() + int(seconds * 1000)
+            deadline_ms = self._get_nondecreasing_wall_ms() + int(seconds * 1000)
             result.error = self._push_concurrently(self._idle_ref, WRITERS[:1])[0]
             while result.error is None:
-                self._run_race()
+                self._run_push_race()
                 self._poll_until_current()
                 report_progress(
                     f"{result.races} races, "
-                    f"{max(0, deadline_ms - self._get_monotonic_ms()) // 1000} s left"
+                    f"{max(0, deadline_ms - self._get_nondecreasing_wall_ms()) // 1000} s left"
                 )
                 pause = self._pace.compute_delay_s(self._entropy(1)[0] / 256)
-                if self._get_monotonic_ms() + pause * 1000 >= deadline_ms:
+                if self._get_nondecreasing_wall_ms() + pause * 1000 >= deadline_ms:
                     break
                 time.sleep(pause)
         faults = find_violations(self._history)
@@ -130,7 +130,7 @@ class HostProbe:
         result.late_ms = max((fault.late for fault in faults), default=0)
         return result
 
-    def _get_monotonic_ms(self) -> int:
+    def _get_nondecreasing_wall_ms(self) -> int:
         """Return the wall clock time, but never less than before, which would blame the host."""
         with self._lock:
             self._last_ms = max(self._last_ms, self._clock())
@@ -142,7 +142,7 @@ class HostProbe:
             self._file.write(msgspec.json.encode(access) + b"\n")
             self._file.flush()
 
-    def _run_race(self) -> None:
+    def _run_push_race(self) -> None:
         failures = self._push_concurrently(self._raced_ref, WRITERS)
         refused = [failure for failure in failures if failure is not None]
         self._result.races += 1
@@ -166,9 +166,9 @@ class HostProbe:
 
         def push(by: str, commit: str) -> Trouble | None:
             barrier.wait()
-            start = self._get_monotonic_ms()
+            start = self._get_nondecreasing_wall_ms()
             push_result = self._transport.push(self._remote, {ref: commit}, {ref: base})
-            end = self._get_monotonic_ms()
+            end = self._get_nondecreasing_wall_ms()
             ref_result = push_result.refs.get(ref)
             failure = (
                 ref_result.failure
@@ -209,13 +209,16 @@ class HostProbe:
 
         The timeout is as long as a ledger waits for a stale ref.
         """
-        deadline_ms, reads_left = self._get_monotonic_ms() + int(HOST_LAG_S * 1000), READS_MIN
+        deadline_ms, reads_left = (
+            self._get_nondecreasing_wall_ms() + int(HOST_LAG_S * 1000),
+            READS_MIN,
+        )
         while True:
-            stale_refs = self._read_refs()
+            stale_refs = self._find_stale_refs()
             reads_left -= 1
             if not stale_refs and reads_left <= 0:
                 return
-            if stale_refs and self._get_monotonic_ms() > deadline_ms:
+            if stale_refs and self._get_nondecreasing_wall_ms() > deadline_ms:
                 self._result.vanished += len(stale_refs)
                 self._expected_versions.update(
                     {ref: self._get_served_version(ref) for ref in stale_refs}
@@ -223,11 +226,11 @@ class HostProbe:
                 return
             time.sleep(READ_INTERVAL_S)
 
-    def _read_refs(self) -> list[str]:
+    def _find_stale_refs(self) -> list[str]:
         """Read both refs and return those that are older than the host has reported."""
-        start = self._get_monotonic_ms()
+        start = self._get_nondecreasing_wall_ms()
         remote_refs = self._transport.list_refs(self._remote, [self._ref_prefix])
-        end = self._get_monotonic_ms()
+        end = self._get_nondecreasing_wall_ms()
         if isinstance(remote_refs, Trouble):
             self._result.unanswered += 1
             self._pace = self._pace.adjust_after_sync(remote_refs)

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.ledger.base import Ledger, WriteConflictError, make_not_run_error, validate_name
+from waggle.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.ledger.effects import CLOCK_SKEW_MS
 from waggle.ledger.once import acquire_file_lock
 from waggle.log.entry import format_writer
@@ -126,7 +126,7 @@ class Lock:
                     continue
                 except WaggleError as error:
                     self._unlock_locally()
-                    raise make_not_run_error(error) from error
+                    raise to_not_run_error(error) from error
                 self._lease = lease
                 return lease.fence
             remaining_s = (deadline_ms - now_ms) / 1000
@@ -181,7 +181,7 @@ class Lock:
         now_ms = self._space.runtime.now_ms()
         lease = msgspec.structs.replace(self._lease, until_ms=now_ms + int(lease_s * 1000))
         try:
-            is_still_held = self._update_lease(lease)
+            is_still_held = self._replace_lease_if_held(lease)
         except WaggleError:
             if self._lease.until_ms - now_ms <= lease_s * 1000 * RENEW_RETRY_FRACTION:
                 raise
@@ -211,11 +211,11 @@ class Lock:
         if self._lease is not None:
             # If this fails, the lease expires by itself.
             with suppress(WaggleError), self._ledger.use_short_timeout():
-                self._update_lease(Lease(fence=self._lease.fence))
+                self._replace_lease_if_held(Lease(fence=self._lease.fence))
             self._lease = None
         self._unlock_locally()
 
-    def _update_lease(self, lease: Lease) -> bool:
+    def _replace_lease_if_held(self, lease: Lease) -> bool:
         """Replace our lease if we still hold it, even after a renewal got no response."""
         assert self._lease is not None  # noqa: S101 - the lock was acquired
         current: Lease | None = self._lease

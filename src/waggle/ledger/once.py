@@ -107,7 +107,7 @@ def _get_effect_dir(store_dir: str, space: str, key: str) -> str:
     return os.path.join(store_dir, EFFECTS_DIR, space, name)
 
 
-def read_cached_effect(store_dir: str, space: str, request: OnceRequest) -> Effect | None:
+def read_cached_done_effect(store_dir: str, space: str, request: OnceRequest) -> Effect | None:
     """Return the effect if this device has seen it done. That is final, so no ledger is queried."""
     effect = read_cache_file(
         os.path.join(_get_effect_dir(store_dir, space, request.key), _DONE_FILE), Effect
@@ -146,7 +146,7 @@ class EffectDirectory:
             os.close(self.lock_fd)
             self.lock_fd = None
 
-    def find_running_attempt(self) -> str | None:
+    def find_running_attempt_id(self) -> str | None:
         """Return the id of the attempt that is running here, once its output files exist."""
         names = set(os.listdir(self.directory))
         runs = (
@@ -204,7 +204,7 @@ class EffectDirectory:
 
     def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
         """Return a new attempt, or the finished earlier attempt if the logs record one."""
-        attempt = effects.begin_attempt(
+        attempt = effects.build_next_attempt(
             previous,
             command_digest=request.command_digest,
             run=self._space.runtime.entropy(8).hex(),
@@ -261,7 +261,7 @@ class EffectDirectory:
             is_due = effect.state == "running" and self._now_ms() >= deadline_ms
             is_done = is_due and request.probe is not None and request.probe()
             return (
-                self._resolve_effect(effect, "done", "a probe confirmed that it happened")
+                self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
                 if is_done
                 else effect
             )
@@ -269,10 +269,12 @@ class EffectDirectory:
             return None
         has_happened = request.probe() if request.probe is not None else None
         if has_happened:
-            return self._resolve_effect(effect, "done", "a probe confirmed that it happened")
+            return self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
         is_past_grace = effect.ended_ms and self._now_ms() > effect.ended_ms + PROBE_GRACE_MS
         if has_happened is False and is_past_grace:
-            return self._resolve_effect(effect, "open", "a probe found that it did not happen")
+            return self._build_resolved_effect(
+                effect, "open", "a probe found that it did not happen"
+            )
         return effect
 
     def _find_outcome(self, effect: Effect) -> EffectOutcome | None:
@@ -290,7 +292,7 @@ class EffectDirectory:
             return EffectOutcome(state="open", ended_ms=now_ms)
         return EffectOutcome(state="in doubt", ended_ms=now_ms, said="it was killed while running")
 
-    def _resolve_effect(self, effect: Effect, state: State, reason: str) -> Effect:
+    def _build_resolved_effect(self, effect: Effect, state: State, reason: str) -> Effect:
         return effects.apply_outcome(
             effect, EffectOutcome(state=state, ended_ms=self._now_ms(), said=reason)
         )
@@ -343,15 +345,15 @@ class EffectDirectory:
                 Draft(body=EffectEnd(effect=self._key, run=effect.run, **fields)), by
             )
         except WaggleError:
-            if self._write_outcome(effect, finished):
+            if self._try_write_outcome_to_ledger(effect, finished):
                 raise  # recorded nowhere, so the effect is in doubt
             return finished, ""
         with suppress(FileNotFoundError):  # already removed; the log has the outcome
             os.remove(self.get_path(effect.run + _MARKER_SUFFIX))
         with self._ledger.use_short_timeout():
-            return finished, self._write_outcome(effect, finished)
+            return finished, self._try_write_outcome_to_ledger(effect, finished)
 
-    def _write_outcome(self, effect: Effect, finished: Effect) -> str:
+    def _try_write_outcome_to_ledger(self, effect: Effect, finished: Effect) -> str:
         """Write an outcome to the ledger. Return why that failed, or an empty string."""
         expected, value = effects.encode_effect(effect), effects.encode_effect(finished)
         while True:

@@ -35,7 +35,7 @@ from waggle.state.effects import (
     EffectEnd,
     RecordedRequest,
     iter_unexpired_requests,
-    list_approvals,
+    list_unverified_decisions,
 )
 from waggle.store.identity import resolve_agent_fields
 from waggle.utils.process import terminate_process
@@ -70,7 +70,7 @@ class Offer(Struct, frozen=True, kw_only=True):
     """For each value, the regular expression that it must match in full."""
 
 
-def load_offers(store_dir: str) -> dict[str, Offer]:
+def load_offered_effects(store_dir: str) -> dict[str, Offer]:
     """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
     path = os.path.join(store_dir, OFFERS_FILE)
     try:
@@ -115,7 +115,7 @@ def build_command(offer: Offer, arguments: Sequence[str]) -> list[str]:
 
 def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> None:
     """Raise `invalid` if this device offers the effect but would reject these arguments."""
-    offer = load_offers(store_dir).get(name)
+    offer = load_offered_effects(store_dir).get(name)
     if offer is not None:
         build_command(offer, arguments)
 
@@ -138,13 +138,14 @@ def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
 
 
 def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
-    approvals = list_approvals(space.refresh_view(), request_id)
+    approvals = list_unverified_decisions(space.refresh_view(), request_id)
     operators = space.config.operators
     # An approval that was forged in an operator's name has a rejection reason.
     valid_approvals = (
         approval
         for approval in approvals
-        if find_rejection_reason(approval, approval.said(space.name), operators) is None
+        if find_rejection_reason(approval, approval.get_bytes_to_sign(space.name), operators)
+        is None
     )
     return max(
         valid_approvals, key=lambda approval: (approval.made, approval.refused), default=None
@@ -180,8 +181,8 @@ class Coordinator:
             if process.poll() is not None:
                 del self._running[request_id]
                 with stderr_file:
-                    self._handle_exit(request, process.returncode, stderr_file)
-        offers = load_offers(self._space.store_dir)
+                    self._finish_or_schedule_retry(request, process.returncode, stderr_file)
+        offers = load_offered_effects(self._space.store_dir)
         for request in iter_open_requests(self._space):
             if len(self._running) >= CONCURRENT_EFFECTS_MAX:
                 return
@@ -217,7 +218,7 @@ class Coordinator:
             now_ms = self._space.runtime.now_ms()
             body = EffectEnd(
                 effect=request.body.effect,
-                run=request.run_id,
+                run=request.rejection_attempt_id,
                 state="open",
                 ended_ms=now_ms,
                 said=reason[:MESSAGE_CHARS_MAX],
@@ -256,7 +257,9 @@ class Coordinator:
         )
         self._running[request.id] = request, process, stderr_file
 
-    def _handle_exit(self, request: RecordedRequest, status: int, stderr_file: IO[bytes]) -> None:
+    def _finish_or_schedule_retry(
+        self, request: RecordedRequest, status: int, stderr_file: IO[bytes]
+    ) -> None:
         if status == 0:
             self._finished.add(request.id)
             self.report_once(f"{request.body.effect}: done")
@@ -300,7 +303,7 @@ def start_coordinator(
             coordinator = Coordinator(space, environ, report)
             while not stopped.wait(POLL_INTERVAL_S):
                 try:
-                    names = ", ".join(sorted(load_offers(store_dir)))
+                    names = ", ".join(sorted(load_offered_effects(store_dir)))
                     coordinator.report_once(
                         f"accepting requests for these effects: {names or 'none'}"
                     )

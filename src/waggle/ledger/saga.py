@@ -26,7 +26,7 @@ from waggle.ledger.once import (
     EffectDirectory,
     OnceRequest,
     compute_command_digest,
-    read_cached_effect,
+    read_cached_done_effect,
 )
 from waggle.log.entry import Agent
 from waggle.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
@@ -71,7 +71,7 @@ def call_once(
         wait_s=wait_s,
     )
     effect_dir = EffectDirectory(space, factory.open_ledger(space), key)
-    recorded_effect = read_cached_effect(space.store_dir, space.name, request)
+    recorded_effect = read_cached_done_effect(space.store_dir, space.name, request)
     if recorded_effect is not None:
         return cast("R", _load_result(effect_dir, key, recorded_effect))
     with effect_dir.acquire(wait=True):

@@ -55,7 +55,7 @@ class TaskReserver:
                 value, self._has_fetched = self._ledger.fetch_value(_build_lock_key(task)), True
                 continue
             lease = create_next_lease(self._space, current, self._holder, lease_s)
-            marker_path = _get_marker_path(self._space, task, lease.turn)
+            marker_path = _get_turn_marker_path(self._space, task, lease.turn)
             write_private_file(marker_path, "")
             try:
                 self._ledger.put(_build_lock_key(task), msgspec.json.encode(lease), value)
@@ -72,7 +72,7 @@ class TaskReserver:
         if current.ended:
             return current.ended not in received_entries
         is_ours = current.holder == self._holder and os.path.exists(
-            _get_marker_path(self._space, task, current.turn)
+            _get_turn_marker_path(self._space, task, current.turn)
         )
         return current.is_held(self._space.runtime.now_ms()) and not is_ours
 
@@ -96,7 +96,7 @@ def release_task(space: LocalSpace, task: str, holder: str, done_entry: str = ""
         ledger = factory.open_ledger(space)
         value = ledger.get(_build_lock_key(task))
         current = decode_lease(value)
-        if current is not None and _get_marker_path(space, task, current.turn) in marker_paths:
+        if current is not None and _get_turn_marker_path(space, task, current.turn) in marker_paths:
             if current.holder != holder:
                 return  # another agent on this device holds it
             released = Lease(
@@ -115,7 +115,7 @@ def _build_lock_key(task: str) -> str:
     return f"{PREFIX}task/{task}"
 
 
-def _get_marker_path(space: LocalSpace, task: str, turn: str) -> str:
+def _get_turn_marker_path(space: LocalSpace, task: str, turn: str) -> str:
     """Return the path of the file that proves that this device requested a turn."""
     return os.path.join(_ensure_marker_dir(space), f"{task}-{turn}")
 

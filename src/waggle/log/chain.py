@@ -56,7 +56,9 @@ def make_initial_head(space: str, replica: str) -> Head:
     return Head(0, compute_genesis_hash(space, replica), 0)
 
 
-def validate_lines(head: Head, lines: Iterable[bytes]) -> tuple[list[Link], Refusal | None]:
+def parse_lines_until_invalid(
+    head: Head, lines: Iterable[bytes]
+) -> tuple[list[Link], Refusal | None]:
     """Return the valid lines that follow `head`, and the refusal that ended them, if any."""
     links: list[Link] = []
     seq, timestamp, chain_digest = head.seq, head.at, bytes.fromhex(head.id)
@@ -107,7 +109,7 @@ def _measure_nesting_depth(line: bytes) -> int:
     return deepest
 
 
-def count_due_links(links: Sequence[Link], wall_ms: int) -> int:
+def count_links_before_future(links: Sequence[Link], wall_ms: int) -> int:
     """Return the number of leading entries that are not in the future at `wall_ms`."""
     if not links or not is_in_future(links[-1].envelope.at, wall_ms):
         return len(links)

@@ -190,7 +190,7 @@ def validate_body(decode: Callable[[bytes], Body], encoded: bytes) -> None:
         ) from error
 
 
-def resolve_references(body: Body, original_ids: Mapping[str, str]) -> Body:
+def map_references_to_original_ids(body: Body, original_ids: Mapping[str, str]) -> Body:
     """Return `body` with its references mapped through `original_ids` (new id to original id).
 
     A field in `REFS` holds an id, a tuple of ids or None. A tuple keeps its length and order.

@@ -61,7 +61,7 @@ def to_line_key(key: str | None) -> str | None:
     if key is not None and key.count("\n") == 3:
         _, key, _, part = key.split("\n")
         key = f"{key}/{part}" if part else key
-    return validate_key(key)
+    return validate_idempotency_key(key)
 
 
 def make_key_reused_error(key: str, entry_id: str) -> WaggleError:
@@ -73,7 +73,7 @@ def make_key_reused_error(key: str, entry_id: str) -> WaggleError:
     )
 
 
-def validate_key(key: str | None) -> str | None:
+def validate_idempotency_key(key: str | None) -> str | None:
     """Return an idempotency key unchanged, or raise `invalid`."""
     if key is not None and not (0 < len(key) <= KEY_CHARS_MAX and key.isprintable()):
         raise WaggleError(
@@ -97,7 +97,7 @@ def validate_caller_key(key: str | None) -> str | None:
             f"the key {key!r} is reserved for races",
             'Use a key that does not start with "race"; nothing was written.',
         )
-    return validate_key(key)
+    return validate_idempotency_key(key)
 
 
 def encode_body(

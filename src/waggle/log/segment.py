@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from waggle.log.chain import Head, Link, Refusal, validate_lines
+from waggle.log.chain import Head, Link, Refusal, parse_lines_until_invalid
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.utils.ids import is_entry_id, is_replica_id
 
@@ -108,7 +108,7 @@ def validate_segment(
         return Refusal(statement.first, f"is empty or has more than {SEGMENT_ENTRIES_MAX} entries")
     if statement.last - statement.first + 1 != len(lines):
         return Refusal(statement.first, "has a different number of entries than it states")
-    links, refusal = validate_lines(head, lines)
+    links, refusal = parse_lines_until_invalid(head, lines)
     if refusal is not None:
         return refusal
     if links[-1].id != statement.hash:

@@ -58,7 +58,7 @@ class SignedLines(Struct, frozen=True, kw_only=True, array_like=True):
 
     Invariant after `verify_signed_lines`: there are `head.seq - first + 1` lines, and at least one.
     Only a reader who has the log up to `first` can check that they produce `head.hash`, using
-    `waggle.log.chain.validate_lines`.
+    `waggle.log.chain.parse_lines_until_invalid`.
     """
 
     head: SignedHead

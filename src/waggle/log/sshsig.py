@@ -82,7 +82,9 @@ def _armor_signature(blob: bytes) -> str:
     return f"{_BEGIN}{rows}\n{_END}"
 
 
-def verify_message(armored: str, message: bytes, namespace: str = GIT_NAMESPACE) -> bytes:
+def verify_and_get_public_key(
+    armored: str, message: bytes, namespace: str = GIT_NAMESPACE
+) -> bytes:
     """Return the raw public key that signed `message`, or raise ValueError if none did."""
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric.ed25519 import (

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Meta
 
 from waggle.log.entry import Body, Count
+from waggle.utils.model import make_alias_property
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -21,7 +22,7 @@ SignatureText = Annotated[str, Meta(max_length=1024)]
 
 
 class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A signed decision of an operator. Each kind has a method that returns the bytes to sign."""
+    """A signed decision of an operator."""
 
     SEAL: ClassVar[str]
     """The signature namespace, which keeps a signature from being valid for another kind."""
@@ -30,6 +31,12 @@ class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
     operator: SignatureText
     """The operator's public key."""
     signature: SignatureText
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs for this decision in `space`."""
+        raise NotImplementedError
+
+    said = make_alias_property("get_bytes_to_sign")
 
 
 StatementT = TypeVar("StatementT", bound=SignedStatement)
@@ -53,7 +60,7 @@ def find_rejection_reason(
     if statement.operator not in operators:
         return "its signer is not an operator on this device"
     try:
-        signer = sshsig.verify_message(statement.signature, payload, statement.SEAL)
+        signer = sshsig.verify_and_get_public_key(statement.signature, payload, statement.SEAL)
     except ValueError as error:
         return str(error)
     return (

@@ -55,7 +55,7 @@ SIGNERS_FILE = "allowed_signers"
 _PRINCIPAL_DOMAIN = "@waggle.invalid"
 
 
-def write_allowed_signers(store_dir: str, keys: Mapping[str, str]) -> str:
+def add_allowed_signers(store_dir: str, keys: Mapping[str, str]) -> str:
     """Add keys to the allowed-signers file for `git verify-commit`, and return its path.
 
     `keys` maps replicas to one-line public keys.
@@ -87,7 +87,7 @@ def refresh_allowed_signers(journal: Journal, logs: SegmentReader) -> str:
             keys[replica] = logs.get_signing_key(ends[0][0])
         except (MissingObjectError, ValueError):
             continue  # `waggle verify` reports the invalid segment
-    return write_allowed_signers(store_dir, keys)
+    return add_allowed_signers(store_dir, keys)
 
 
 def _read_line_set(path: str) -> set[str] | None:
@@ -176,7 +176,7 @@ class JournalCommitter:
         end_seq = self.journal.get_head(space)[0]
         while (plan := self._plan_segment(space)) is not None:
             self.on_crash_point("planned")
-            segments.append(self._execute_plan(plan))
+            segments.append(self._commit_planned_segment(plan))
             self.on_crash_point("sealed")
             self._trim_journal(space, keep_from=plan.first)
             if plan.last >= end_seq:
@@ -236,7 +236,9 @@ class JournalCommitter:
         if last == after:
             return None
         attached = self.journal.get_attached_commits(space, after + 1, last)
-        missing = tuple(commit for commit in attached if not self.objects.is_readable(commit))
+        missing = tuple(
+            commit for commit in attached if not self.objects.is_object_readable(commit)
+        )
         self.on_crash_point("plan")
         # A segment with a missing parent could never be pushed, nor could any later segment.
         self.journal.begin_segment(space, after + 1, last, parent, missing)
@@ -289,7 +291,7 @@ class JournalCommitter:
 
         If a segment's ancestors are missing, git can no longer fetch or push.
         """
-        if parent is None or self.objects.is_readable(parent):
+        if parent is None or self.objects.is_object_readable(parent):
             return
         for plan in self._list_untrimmed_segments(space):
             if plan.oid == parent:
@@ -297,7 +299,7 @@ class JournalCommitter:
                 return
         raise LostSegmentError(parent)
 
-    def _execute_plan(self, plan: SegmentPlan) -> CommittedSegment:
+    def _commit_planned_segment(self, plan: SegmentPlan) -> CommittedSegment:
         oid = self._write_segment(plan)
         self.objects.fsync_objects()
         self.on_crash_point("objects")
@@ -326,7 +328,7 @@ class JournalCommitter:
         if current == oid:
             self.objects.refs.fsync_ref(name)
             return
-        if current is not None and not self._is_behind_plan(current, plan):
+        if current is not None and not self._is_ancestor_of_planned_segment(current, plan):
             if self._is_own_segment(current, plan):
                 raise WaggleError(
                     "damaged",
@@ -346,7 +348,7 @@ class JournalCommitter:
             return False  # it is kept under a private ref, where `waggle verify` reports it
         return True
 
-    def _is_behind_plan(self, current: str, plan: SegmentPlan) -> bool:
+    def _is_ancestor_of_planned_segment(self, current: str, plan: SegmentPlan) -> bool:
         # If someone moved the ref back, it still points at an ancestor of the plan's parent.
         if plan.parent is None or current == plan.parent:
             return current == plan.parent
@@ -395,7 +397,7 @@ class JournalCommitter:
             )
         except (InvalidSegmentError, MissingObjectError):
             return False  # both copies are corrupt; the caller reports it
-        self.journal.restore_lines(plan.space, plan.first, segment.lines)
+        self.journal.repair_corrupt_lines(plan.space, plan.first, segment.lines)
         return self._write_segment(plan) == oid
 
     def commit_and_verify_all(self, space: str) -> None:

@@ -120,7 +120,7 @@ def _evict_unknown_log_proof(journal: Journal, db: sqlite3.Connection) -> bool:
     return False
 
 
-def list_proven_forks(journal: Journal, space: str) -> dict[str, int]:
+def get_fork_seqs_by_replica(journal: Journal, space: str) -> dict[str, int]:
     """Return the seq at which each provably forked log of `space` diverges, by replica."""
     query = "SELECT replica, seq FROM proof WHERE space=?"
     return dict(journal.query_extra_table("proof", query, (space,)))

@@ -24,7 +24,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.log.chain import Head, Link, validate_lines
+from waggle.log.chain import Head, Link, parse_lines_until_invalid
 from waggle.log.entry import Id
 from waggle.store.journal import Journal
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
@@ -79,7 +79,7 @@ class LiveBuffer:
             self._db.close()
             self._db = None
 
-    def get_version(self) -> tuple[int, int]:
+    def get_change_token(self) -> tuple[int, int]:
         """Return a value that changes whenever lines are added or removed, or (0, 0) if no file.
 
         Later reads use the same file that this call found.
@@ -113,7 +113,7 @@ class LiveBuffer:
         """
         query = "SELECT seq, id, line FROM line WHERE replica=? AND seq>? ORDER BY seq LIMIT ?"
         rows = self._query_rows(query, (replica, after.seq, limit), tuple[int, str, bytes])
-        links, _ = validate_lines(after, [line for _, _, line in rows])
+        links, _ = parse_lines_until_invalid(after, [line for _, _, line in rows])
         count = 0
         for link, row in zip(links, rows, strict=False):
             if (link.seq, link.id) != row[:2]:
@@ -361,7 +361,7 @@ class LiveBufferWriter(LiveBuffer):
         """Store the new buffered range of a log."""
         if state.is_new and state.tip is None:
             self._evict_unknown_logs(db)
-        total, turn = self._get_totals(db)
+        total, turn = self._get_total_bytes_and_last_turn(db)
         self._totals = total + line_range.size - state.line_range.size, turn + 1
         row = (
             state.log[1],
@@ -419,7 +419,7 @@ class LiveBufferWriter(LiveBuffer):
 
     def evict_to_fit(self, db: sqlite3.Connection, state: LogStateLike, size: int) -> None:
         """Evict other logs until `size` more bytes fit."""
-        if self._get_totals(db)[0] + size <= TOTAL_BYTES_MAX:
+        if self._get_total_bytes_and_last_turn(db)[0] + size <= TOTAL_BYTES_MAX:
             return
         rows = db.execute(
             "SELECT replica FROM run WHERE replica<>? AND bytes>0 ORDER BY turn", (state.log[1],)
@@ -427,7 +427,7 @@ class LiveBufferWriter(LiveBuffer):
         in_git = self._get_replicas_in_git()
         for (replica,) in sorted(rows, key=lambda row: row[0] in in_git):
             self.delete_log(db, replica)
-            if self._get_totals(db)[0] + size <= TOTAL_BYTES_MAX:
+            if self._get_total_bytes_and_last_turn(db)[0] + size <= TOTAL_BYTES_MAX:
                 return
 
     def _evict_unknown_logs(self, db: sqlite3.Connection) -> None:
@@ -444,7 +444,7 @@ class LiveBufferWriter(LiveBuffer):
         except sqlite3.Error as error:
             raise translate_sqlite_error(error, self.journal.path) from error
 
-    def _get_totals(self, db: sqlite3.Connection) -> tuple[int, int]:
+    def _get_total_bytes_and_last_turn(self, db: sqlite3.Connection) -> tuple[int, int]:
         if self._totals is None:
             row = db.execute("SELECT total(bytes), max(turn) FROM run").fetchone()
             self._totals = int(row[0]), row[1] or 0

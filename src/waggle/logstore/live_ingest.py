@@ -19,7 +19,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.log.chain import Link, validate_lines
+from waggle.log.chain import Link, parse_lines_until_invalid
 from waggle.log.signed_lines import (
     SignedHead,
     SignedLines,
@@ -77,7 +77,7 @@ class LiveIngester(LiveBufferWriter):
         """Open the live buffer, recreating it if missing or corrupt. May raise `environment`."""
         super().__init__(store_dir, space, journal)
         self._logs = logs
-        self._forked_replicas = set(fork_proofs.list_proven_forks(journal, space))
+        self._forked_replicas = set(fork_proofs.get_fork_seqs_by_replica(journal, space))
         for replica in self._forked_replicas & self.get_heads().keys():
             self.discard_log(
                 replica
@@ -98,7 +98,7 @@ class LiveIngester(LiveBufferWriter):
             return _make_refused_outcome("it belongs to another space")
         self.journal.reload_replica()
         if head.replica == self.journal.replica:
-            return self._check_own_head(head)
+            return self._accept_echo_or_detect_copy(head)
         log = (head.space, head.replica)
         tips = self.journal.get_tips(*log)
         if len(tips) > 1 or head.replica in self._forked_replicas:
@@ -111,7 +111,7 @@ class LiveIngester(LiveBufferWriter):
         except ForkDetectedError as fork_error:
             return self._record_fork(log, fork_error)
 
-    def trim_buffer(self, replica: str) -> MessageOutcome | None:
+    def drop_lines_already_in_git(self, replica: str) -> MessageOutcome | None:
         """Drop the buffered lines of a log that git now has. Return None if the two agree.
 
         Call this after the tips have moved. Errors are the same as for `ingest_message`.
@@ -143,7 +143,7 @@ class LiveIngester(LiveBufferWriter):
 
     # --- handling a message ----------------------------------------------------------------------
 
-    def _check_own_head(self, head: SignedHead) -> MessageOutcome:
+    def _accept_echo_or_detect_copy(self, head: SignedHead) -> MessageOutcome:
         """Accept an echo of this store's own entry, or detect another store using its key."""
         entry_id = self.journal.get_id_at(self.space, head.seq)
         if entry_id is None and head.seq <= self.journal.get_head(self.space)[0]:
@@ -179,7 +179,7 @@ class LiveIngester(LiveBufferWriter):
                 return _make_refused_outcome(str(error))
             side = ForkSide(id=head.hash, head=head)
             if head.seq <= end:
-                state.check_consistency(head.seq, side)
+                state.raise_if_id_conflicts(head.seq, side)
                 return MessageOutcome(status="duplicate")
             pending_heads = state.list_pending_heads(end + 1, head.seq)
             if pending_heads and pending_heads[-1][0] == head.seq:
@@ -202,7 +202,7 @@ class LiveIngester(LiveBufferWriter):
         """
         line_range, head = state.line_range, message.head
         new_lines = message.lines[line_range.seq + 1 - message.first :]
-        links, refusal = validate_lines(state.get_head(), new_lines)
+        links, refusal = parse_lines_until_invalid(state.get_head(), new_lines)
         if refusal is None and links[-1].id == head.hash:
             for seq, pending_side in pending_heads:
                 later_lines = tuple(link.line for link in links[seq - line_range.seq :])
@@ -212,7 +212,7 @@ class LiveIngester(LiveBufferWriter):
                     ForkSide(id=links[seq - line_range.seq - 1].id, head=head, lines=later_lines),
                 )
             return self._append_links(db, state, head, links)
-        _check_for_divergence(state, message)
+        _raise_if_lines_diverge(state, message)
         if refusal is not None and compute_chain_ids(line_range.id, new_lines)[-1] == head.hash:
             return _make_refused_outcome(f"entry {refusal.seq}: {refusal.reason}")
         self.save_pending_head(db, state, head)
@@ -246,24 +246,24 @@ class LiveIngester(LiveBufferWriter):
         if line_range is None or line_range.base == seq:
             return state
         if line_range.base < seq:
-            self._check_against_git(state, seq)
-            return self._advance_base(db, state, seq)
+            self._raise_if_forked_from_git(state, seq)
+            return self._advance_buffer_start(db, state, seq)
         # The journal's tip has moved backward, so the journal was restored from a backup.
         self.delete_log(db, log[1])
         return LogState(db, self._logs, log, tip)
 
-    def _check_against_git(self, state: LogState, seq: int) -> None:
+    def _raise_if_forked_from_git(self, state: LogState, seq: int) -> None:
         """Raise ForkDetectedError if the buffer contradicts git at or before `seq`."""
         shared_seq = min(seq, state.line_range.seq)
         segment = state.find_segment(shared_seq, UNLIMITED_LOOKBACK)
         if segment is not None:
-            state.check_consistency(shared_seq, ForkSide(id=segment[1], frame=segment[0]))
+            state.raise_if_id_conflicts(shared_seq, ForkSide(id=segment[1], frame=segment[0]))
         for head_seq, pending_side in state.list_pending_heads(0, seq):
             segment = state.find_segment(head_seq, UNLIMITED_LOOKBACK)
             if segment is not None:
                 raise_if_forked(head_seq, pending_side, ForkSide(id=segment[1], frame=segment[0]))
 
-    def _advance_base(self, db: sqlite3.Connection, state: LogState, seq: int) -> LogState:
+    def _advance_buffer_start(self, db: sqlite3.Connection, state: LogState, seq: int) -> LogState:
         """Move the start of the buffered range to `seq`, where git now ends."""
         line_range, log = state.line_range, state.log
         count, size, head_count = self.trim_through(db, log[1], seq)
@@ -290,12 +290,12 @@ class LiveIngester(LiveBufferWriter):
                 "the buffered lines of its log were corrupt and have been discarded"
             )
         fork_proofs.save_proof(self.journal, log, fork_error.proof)
-        self._forked_replicas = set(fork_proofs.list_proven_forks(self.journal, self.space))
+        self._forked_replicas = set(fork_proofs.get_fork_seqs_by_replica(self.journal, self.space))
         self.discard_log(log[1])
         return MessageOutcome(status="forked", reason=str(fork_error))
 
 
-def _check_for_divergence(state: LogState, message: SignedLines) -> None:
+def _raise_if_lines_diverge(state: LogState, message: SignedLines) -> None:
     """Raise ForkDetectedError if a message's lines are signed but diverge from the known log.
 
     The lines are authentic if they produce the signed hash from their starting point.
@@ -307,7 +307,7 @@ def _check_for_divergence(state: LogState, message: SignedLines) -> None:
     message_ids = compute_chain_ids(previous_id, message.lines)
     if message_ids[-1] == message.head.hash:
         lines = message.lines[end + 1 - message.first :]
-        state.check_consistency(
+        state.raise_if_id_conflicts(
             end, ForkSide(id=message_ids[end - message.first], head=message.head, lines=lines)
         )
 

@@ -89,7 +89,7 @@ class LogState:
             return None
         return find_segment_at_seq(self._logs, self.log, self.tip, seq, segments_max)
 
-    def check_consistency(self, seq: int, claimed: ForkSide) -> None:
+    def raise_if_id_conflicts(self, seq: int, claimed: ForkSide) -> None:
         """Raise ForkDetectedError if the `claimed` id at `seq` contradicts the known one.
 
         Do nothing if the id at `seq` is unknown.
@@ -98,9 +98,9 @@ class LogState:
         if entry_id is None or entry_id == claimed.id:
             return
         side = (
-            self._build_live_side(seq)
+            self._build_fork_side_from_buffer(seq)
             if seq > self.line_range.base
-            else self._build_segment_side(seq)
+            else self._build_fork_side_from_segment(seq)
         )
         if side is not None:
             raise_if_forked(seq, side, claimed)
@@ -121,7 +121,7 @@ class LogState:
             signature=signature,
         )  # fmt: skip
 
-    def _build_live_side(self, seq: int) -> ForkSide | None:
+    def _build_fork_side_from_buffer(self, seq: int) -> ForkSide | None:
         """Return the buffered id at `seq` as a fork side, with the lines up to the next head."""
         first_id, lines = "", []
         for line_seq, entry_id, line, signature in live_buffer.iter_buffered_lines(
@@ -136,7 +136,7 @@ class LogState:
                 return ForkSide(id=first_id, head=head, lines=tuple(lines))
         return None
 
-    def _build_segment_side(self, seq: int) -> ForkSide | None:
+    def _build_fork_side_from_segment(self, seq: int) -> ForkSide | None:
         segment = self.find_segment(seq)
         return None if segment is None else ForkSide(id=segment[1], frame=segment[0])
 

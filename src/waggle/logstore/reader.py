@@ -118,7 +118,9 @@ class LogReader:
         head = after
         _, committed_seq, _ = self._get_tip(replica)
         for links in (
-            self._read_segments(replica, oid, after) if oid and after.seq < committed_seq else ()
+            self._iter_segment_links(replica, oid, after)
+            if oid and after.seq < committed_seq
+            else ()
         ):
             yield links
             head = get_head_after(links)
@@ -142,7 +144,7 @@ class LogReader:
         while True:
             rows = self.journal.read_entries(self.space, head.seq, READ_BATCH_ENTRIES)
             if rows and rows[0][0] == head.seq + 1:
-                links, refusal = chain.validate_lines(head, [row[2] for row in rows])
+                links, refusal = chain.parse_lines_until_invalid(head, [row[2] for row in rows])
                 if refusal is not None or links[-1].id != rows[-1][1]:
                     raise DamagedLineError(
                         refusal or Refusal(rows[-1][0], "its hash does not match")
@@ -157,11 +159,11 @@ class LogReader:
                         replica, Refusal(head.seq + 1, "it is missing from the journal")
                     )
                 return
-            for links in self._read_segments(replica, tip, head, folded=head == after):
+            for links in self._iter_segment_links(replica, tip, head, folded=head == after):
                 yield links
                 head = get_head_after(links)
 
-    def _read_segments(
+    def _iter_segment_links(
         self, replica: str, oid: str, after: Head, *, folded: bool = True
     ) -> Iterator[list[Link]]:
         """Yield the entries in segments that follow `after`, which was read earlier if `folded`."""
@@ -210,10 +212,12 @@ class LogReader:
                     return link.line
         return None
 
-    def find_content_tree(self, replica: str, timestamp: int) -> str | None:
+    def find_entry_files_revision(self, replica: str, timestamp: int) -> str | None:
         """Return the `COMMIT:PATH` of an entry's files, or None if its segment is not here yet."""
         tip, _, _ = self._get_tip(replica)
-        return self._create_segment_reader().find_content_tree(tip, timestamp) if tip else None
+        return (
+            self._create_segment_reader().find_entry_files_revision(tip, timestamp) if tip else None
+        )
 
     def find_segment_boundary(self, replica: str, last_seq: int) -> Head:
         """Return the head at the latest segment end at or before `last_seq`, or the initial head.

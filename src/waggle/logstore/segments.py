@@ -23,7 +23,7 @@ from waggle.log.segment import (
     split_entry_lines,
     validate_segment,
 )
-from waggle.log.sshsig import format_public_key, verify_message
+from waggle.log.sshsig import format_public_key, verify_and_get_public_key
 from waggle.store.identity import encode_reappended_body
 from waggle.store.journal import Journal, PendingLine
 from waggle.utils.clock import SEGMENT_BYTES_MAX, is_in_future
@@ -79,7 +79,7 @@ class SegmentReader:
     def get_signing_key(self, oid: str) -> str:
         """Return the one-line public key that signed an already verified segment."""
         header, _, text = self.objects.read_bytes(oid).partition(b"\n\n")
-        return format_public_key(verify_message(*_split_signature(header, text)))
+        return format_public_key(verify_and_get_public_key(*_split_signature(header, text)))
 
     def is_signed(self, oid: str) -> bool:
         """Return whether a commit has a valid signature from any key. Rewritten commits do not."""
@@ -103,7 +103,7 @@ class SegmentReader:
             # Its objects are missing, which reading the chain reports in detail.
             return 0
 
-    def find_content_tree(self, tip: str, timestamp: int) -> str | None:
+    def find_entry_files_revision(self, tip: str, timestamp: int) -> str | None:
         """Return the `COMMIT:PATH` of the files attached to the entry with `timestamp`, or None."""
         for oid, statement in self.walk_backward(tip):
             lines = split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))
@@ -200,7 +200,7 @@ def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentSta
 def get_commit_signer(commit: bytes) -> str:
     """Return the replica that signed a raw commit, or raise ValueError."""
     header, _, text = commit.partition(b"\n\n")
-    return derive_replica_id(verify_message(*_split_signature(header, text)))
+    return derive_replica_id(verify_and_get_public_key(*_split_signature(header, text)))
 
 
 def parse_commit_parents(commit: bytes) -> list[str]:

@@ -68,7 +68,7 @@ class RefusalCache:
     def get_cached_refusal(self, replica: str, oid: str) -> Finding | None:
         """Return why the chain that ends at `oid` was refused, or None if it must be verified."""
         row = self._rows.get((replica, oid))
-        if row is None or row[0] != self._encode_tip_state(replica):
+        if row is None or row[0] != self._encode_refusal_dependencies(replica):
             return None
         return Finding(replica=replica, seq=row[1], what=row[2], kind="refused")
 
@@ -78,7 +78,7 @@ class RefusalCache:
         if final:
             self._unsaved.append((oid, finding))
 
-    def _encode_tip_state(self, replica: str) -> str:
+    def _encode_refusal_dependencies(self, replica: str) -> str:
         """Encode everything besides the chain itself that a refusal depends on."""
         tips = self._journal.get_tips(self._space, replica)
         return msgspec.json.encode([_VERIFIER_VERSION, tips]).decode()
@@ -98,7 +98,7 @@ class RefusalCache:
                 self._space,
                 finding.replica,
                 oid,
-                self._encode_tip_state(finding.replica),
+                self._encode_refusal_dependencies(finding.replica),
                 finding.seq,
                 finding.what,
             )
@@ -250,7 +250,7 @@ def plan_tip_update(journal: Journal, logs: SegmentReader, log: LogKey, oid: str
         return TipUpdate(status="same")
     if _is_ancestor_of_tip(logs, tips, oid):
         return TipUpdate(status="behind")
-    survey = _survey_from_tip(logs, log, tips, oid)
+    survey = _survey_chain_after_tip(logs, log, tips, oid)
     if survey.end is None:
         survey = _survey_chain(logs, log, tips, oid, make_initial_head(*log), [])
     findings = []
@@ -318,7 +318,9 @@ def _is_ancestor_of_tip(logs: SegmentReader, tips: Sequence[Tip], oid: str) -> b
     return False
 
 
-def _survey_from_tip(logs: SegmentReader, log: LogKey, tips: list[Tip], oid: str) -> _ChainSurvey:
+def _survey_chain_after_tip(
+    logs: SegmentReader, log: LogKey, tips: list[Tip], oid: str
+) -> _ChainSurvey:
     """Survey a chain starting at the log's only tip, without rereading verified segments."""
     if len(tips) != 1:
         return _ChainSurvey(end=None, superseded=[], refusal=None)

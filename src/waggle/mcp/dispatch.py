@@ -83,7 +83,7 @@ def build_output_schema(tool: Tool) -> Schema:
     )
 
 
-def describe_tool(tool: Tool) -> dict[str, Any]:
+def build_tool_definition(tool: Tool) -> dict[str, Any]:
     writes = load_command(tool.operation).writes
     return {
         "name": tool.name,
@@ -159,9 +159,10 @@ def build_arguments_type(tool: Tool) -> type[Struct]:
     """Return the struct type of a tool's arguments, including `key` and `as` if accepted."""
     operation = load_command(tool.operation)
     parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
-    fields = [_build_field(arg, parameters[arg.field]) for arg in tool.arguments]
+    fields = [_build_argument_field_spec(arg, parameters[arg.field]) for arg in tool.arguments]
     fields += [
-        _build_field(arg, Parameter(name=arg.field)) for arg in list_common_arguments(operation)
+        _build_argument_field_spec(arg, Parameter(name=arg.field))
+        for arg in list_common_arguments(operation)
     ]
     return msgspec.defstruct(tool.name, fields, forbid_unknown_fields=True, kw_only=True)
 
@@ -171,7 +172,7 @@ def list_common_arguments(operation: AnyOperation) -> tuple[Arg, ...]:
     return (KEY_ARG, AS_ARG) if operation.writes else (AS_ARG,) if operation.personal else ()
 
 
-def _build_field(arg: Arg, parameter: Parameter) -> tuple[str, Any, Any]:
+def _build_argument_field_spec(arg: Arg, parameter: Parameter) -> tuple[str, Any, Any]:
     """Return an argument's name, type and default. A null is the same as omitting it."""
     value_type, meta = (
         build_validation_type(parameter.annotation),
@@ -275,7 +276,7 @@ class ToolContext(Context):
     """The context of one tool call."""
 
     @property
-    def may_run_commands(self) -> bool:
+    def may_specify_programs(self) -> bool:
         """Whether settings allow commands. By default the client decides what its agent runs."""
         return self.space.config.mcp_commands
 
@@ -352,7 +353,7 @@ class Dispatcher:
         except WaggleError as error:
             return _build_error_result(error)
         except Exception as error:  # noqa: BLE001 - report a bug like any other error
-            return self._handle_internal_error(error)
+            return self._close_store_and_report_bug(error)
 
     def _run_tool(
         self, tool: Tool, arguments: Mapping[str, Any], client: str | None, on_event: EventListener
@@ -405,7 +406,7 @@ class Dispatcher:
             on_event=on_event,
         )
         context.explicit_agent, context.has_shared_name = acting, not (acting or self._caller.name)
-        context.borrow_space(self.space_handle.get_space())
+        context.use_already_open_space(self.space_handle.get_space())
         return context
 
     def read_resource(self, uri: str, client: str | None) -> ToolResult:
@@ -422,10 +423,10 @@ class Dispatcher:
         except WaggleError as error:
             return _build_error_result(error)
         except Exception as error:  # noqa: BLE001 - report a bug like any other error
-            return self._handle_internal_error(error)
+            return self._close_store_and_report_bug(error)
         return ToolResult(fields=fields, text=msgspec.json.encode(fields).decode())
 
-    def _handle_internal_error(self, error: Exception) -> ToolResult:
+    def _close_store_and_report_bug(self, error: Exception) -> ToolResult:
         """Return an error result for a bug, and close the store so the next call reopens it."""
         traceback.print_exception(error)
         self.close()

@@ -137,13 +137,13 @@ class Session:
             self._send_message(_build_error_response(None, PARSE_ERROR, "invalid JSON"))
             return
         if isinstance(payload, list) and payload and self._version in BATCH_VERSIONS:
-            reply = self._create_batch_reply(len(payload))
+            reply = self._create_batch_reply_collector(len(payload))
             for message in payload:
-                self._handle_message(message, reply)
+                self._dispatch_jsonrpc_message(message, reply)
         else:
-            self._handle_message(payload, self._send_message)
+            self._dispatch_jsonrpc_message(payload, self._send_message)
 
-    def _create_batch_reply(self, remaining: int) -> Reply:
+    def _create_batch_reply_collector(self, remaining: int) -> Reply:
         """Return a callback that collects `remaining` responses and sends them in one line."""
         responses: list[Message] = []
 
@@ -156,7 +156,7 @@ class Session:
 
         return collect_response
 
-    def _handle_message(self, message: Any, reply: Reply) -> None:  # noqa: ANN401 - any JSON value
+    def _dispatch_jsonrpc_message(self, message: Any, reply: Reply) -> None:  # noqa: ANN401 - any JSON value
         is_message = isinstance(message, dict) and message.get("jsonrpc") == "2.0"
         request_id = message.get("id", 0) if is_message else None
         if not isinstance(request_id, int | str) or not isinstance(message.get("method", ""), str):
@@ -286,7 +286,7 @@ class Session:
             result = dispatcher.call_tool(params["name"], arguments, request.client, on_event)
             self._send_result(request, _format_tool_result(result))
         elif request.method == "resources/read":
-            self._read_resource(request, dispatcher)
+            self._answer_resource_read(request, dispatcher)
         else:
             wants_templates = request.method == "resources/templates/list"
             resources = [
@@ -295,7 +295,7 @@ class Session:
                 if resource.is_template == wants_templates
             ]
             name = "resourceTemplates" if wants_templates else "resources"
-            self._send_result(request, {name: [*map(_describe_resource, resources)]})
+            self._send_result(request, {name: [*map(_build_resource_definition, resources)]})
 
     def _start_long_call(self, request: _Request, dispatcher: Dispatcher) -> None:
         """Start a long-running call in the background, where it can be cancelled."""
@@ -313,7 +313,7 @@ class Session:
 
         result_future.add_done_callback(send_result)
 
-    def _read_resource(self, request: _Request, dispatcher: Dispatcher) -> None:
+    def _answer_resource_read(self, request: _Request, dispatcher: Dispatcher) -> None:
         uri = request.params["uri"]
         result = dispatcher.read_resource(uri, request.client)
         if result.error is None:
@@ -327,11 +327,13 @@ class Session:
     def _cancel_request(self, params: Any) -> None:  # noqa: ANN401 - any JSON value
         """Cancel a request without responding. If it has not started, it never runs."""
         request_id = params.get("requestId") if isinstance(params, dict) else None
-        for request in [pending for pending in self._list_pending() if pending.id == request_id]:
+        for request in [
+            pending for pending in self._list_pending_requests() if pending.id == request_id
+        ]:
             self._complete_request(request, None)
             request.stop()
 
-    def _list_pending(self) -> list[_Request]:
+    def _list_pending_requests(self) -> list[_Request]:
         with self._condition:
             return [*self._pending]
 
@@ -342,7 +344,7 @@ class Session:
 
     def _send_keepalives(self) -> None:
         while not self._finished.wait(self._keepalive_s):
-            for request in self._list_pending():
+            for request in self._list_pending_requests():
                 self._send_progress(request, "still running")
 
     def _send_progress(self, request: _Request, message: str) -> None:
@@ -366,7 +368,7 @@ class Session:
         """
         with self._condition:
             self._condition.wait_for(lambda: not self._pending, SHUTDOWN_GRACE_S)
-            unanswered = self._list_pending()
+            unanswered = self._list_pending_requests()
             for request in unanswered:
                 self._complete_request(
                     request, {"error": {"code": STOPPED, "message": _STOPPED_MESSAGE}}
@@ -400,7 +402,7 @@ def _format_tool_result(result: ToolResult) -> Message:
     return {"content": content, "structuredContent": result.fields, "isError": failed}
 
 
-def _describe_resource(resource: Resource) -> Message:
+def _build_resource_definition(resource: Resource) -> Message:
     uri_key = "uriTemplate" if resource.is_template else "uri"
     return {
         uri_key: resource.uri,

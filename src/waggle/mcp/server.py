@@ -64,7 +64,7 @@ GRACE_S = 0.1
 
 def run_server(dispatcher: Dispatcher) -> None:
     """Serve until the client disconnects or a signal arrives. Call from the main thread."""
-    client, finished = stdio.start_stdio_client(), threading.Event()
+    client, finished = stdio.start_serving_stdio_client(), threading.Event()
     client.session.dispatcher = dispatcher
     watcher = threading.Thread(target=_stop_on_disconnect, args=(client, finished), daemon=True)
     # KeyboardInterrupt means a signal, or that the client disconnected during a call.

@@ -68,7 +68,7 @@ class StdioClient:
         self._source = source
         self._sink = sink
 
-    def read_messages(self) -> None:
+    def forward_lines_to_session(self) -> None:
         """Pass the client's lines to the session until it disconnects."""
         for line in self._source:
             self.session.receive_line(line)
@@ -85,7 +85,7 @@ class StdioClient:
 _client: StdioClient | None = None
 
 
-def start_stdio_client() -> StdioClient:
+def start_serving_stdio_client() -> StdioClient:
     """Start serving the client on stdin and stdout. Later calls return the same client.
 
     Any other output of this process or its children goes to stderr, and their stdin is empty.
@@ -97,10 +97,10 @@ def start_stdio_client() -> StdioClient:
             os.dup2(devnull.fileno(), 0)
         os.dup2(2, 1)
         _client = StdioClient(source, sink)
-        threading.Thread(target=_client.read_messages, daemon=True).start()
+        threading.Thread(target=_client.forward_lines_to_session, daemon=True).start()
     return _client
 
 
-def is_plain_invocation(arguments: Sequence[str]) -> bool:
+def will_arguments_start_server(arguments: Sequence[str]) -> bool:
     """Return whether `arguments` will certainly start the server: no help and no errors."""
     return len(arguments) % 2 == 0 and OPTIONS.issuperset(arguments[::2]) and sys.stdin is not None

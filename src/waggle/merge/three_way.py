@@ -61,7 +61,7 @@ def merge_trees(
     for path in sorted({*files, *outcome.conflicts}):
         try:
             if path in outcome.conflicts:
-                change = _resolve_file(scratch, path, marked.get(path), resolve)
+                change = _resolve_file_conflicts(scratch, path, marked.get(path), resolve)
             else:
                 change = _load_change(scratch, path, files[path], stored_blobs)
         except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
@@ -83,7 +83,7 @@ def _load_change(
     )
 
 
-def _resolve_file(
+def _resolve_file_conflicts(
     scratch: ScratchRepository, path: str, marked: FileEntry | None, resolve: Resolver
 ) -> PathChange | None:
     """Resolve every conflict in a file, or return None. Binary files never get markers."""
@@ -112,7 +112,11 @@ def keep_both_insertions(ours: bytes, base: bytes, theirs: bytes) -> bytes | Non
     Also return None if one insertion contains the other. The change may have been applied before,
     for example by a squash merge, so neither repeating nor dropping its lines is safe.
     """
-    if base or _find_lines(ours, theirs) or _find_lines(theirs, ours):
+    if (
+        base
+        or _find_first_and_last_offsets(ours, theirs)
+        or _find_first_and_last_offsets(theirs, ours)
+    ):
         return None
     return ours + theirs
 
@@ -122,13 +126,13 @@ def remove_insertion(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:
 
     Return None unless `ours` still has those lines, unchanged and exactly once.
     """
-    offsets = _find_lines(ours, base) if base and not theirs else []
+    offsets = _find_first_and_last_offsets(ours, base) if base and not theirs else []
     if len(offsets) != 1:
         return None
     return ours[: offsets[0]] + ours[offsets[0] + len(base) :]
 
 
-def _find_lines(text: bytes, lines: bytes) -> list[int]:
+def _find_first_and_last_offsets(text: bytes, lines: bytes) -> list[int]:
     """Return the offsets of the first and last occurrences of whole `lines` in `text`."""
     text, lines = b"\n" + text, b"\n" + lines
     return sorted({text.find(lines), text.rfind(lines)} - {-1})

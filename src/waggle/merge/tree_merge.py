@@ -80,11 +80,11 @@ class MergeCache:
         self._passes_fsck = lru_cache(CACHED_CHECKS_MAX)(passes_fsck)
         self._read_dir = lru_cache(CACHED_ROOTS_MAX)(TreeBuilder)
 
-    def open_tree(self, commit: str) -> MemoryTree:
+    def create_memory_tree(self, commit: str) -> MemoryTree:
         """Return a tree that starts as the tree of `commit`."""
         return MemoryTree(self, commit)
 
-    def open_root(self, commit: str) -> TreeBuilder:
+    def create_root_tree_builder(self, commit: str) -> TreeBuilder:
         """Return an editable copy of the root directory of `commit`."""
         return self._read_dir(self.objects, read_tree_id(self.objects, commit)).copy()
 
@@ -214,11 +214,13 @@ class MemoryTree:
             return ()
         self.cache.require_blobs((before, after))
         incoming = [PathChange(path=path, file=new) for path, (_, new) in change.files.items()]
-        if invalid := self._find_invalid(incoming):
+        if invalid := self._find_invalid_file_conflict(incoming):
             return invalid
         history = sha256(self._history + f"{before}{after}{resolve.__name__}".encode()).digest()
         result: MergeResult
-        if all(self._is_independent(*item, before, after) for item in change.files.items()):
+        if all(
+            self._can_merge_path_trivially(*item, before, after) for item in change.files.items()
+        ):
             result = tuple(new for new in incoming if new.file != self._find_file(new.path))
         else:
             result = self.cache.get_or_compute_merge(
@@ -232,7 +234,7 @@ class MemoryTree:
         self._history = history
         return result
 
-    def _find_invalid(self, changes: Sequence[PathChange]) -> MergeConflict | None:
+    def _find_invalid_file_conflict(self, changes: Sequence[PathChange]) -> MergeConflict | None:
         """Find files that git refuses, or that a malformed tree put inside another file."""
         written = {change.path for change in changes if change.file}
         paths = [
@@ -271,7 +273,9 @@ class MemoryTree:
 
     # --- merging ---------------------------------------------------------------------------
 
-    def _is_independent(self, path: str, versions: FileVersions, before: str, after: str) -> bool:
+    def _can_merge_path_trivially(
+        self, path: str, versions: FileVersions, before: str, after: str
+    ) -> bool:
         """Return whether git would certainly take the new version of `path` and do nothing else.
 
         A rename of a file matters only if the other side touched its old or new path. A rename of a
@@ -288,11 +292,12 @@ class MemoryTree:
                 for directory in iter_parent_dirs(path)
             )
         return all(
-            trees.find_directory(after, directory) or self._is_unchanged(directory, before)
+            trees.find_directory(after, directory)
+            or self._is_directory_unchanged(directory, before)
             for directory in iter_parent_dirs(path)
         )
 
-    def _is_unchanged(self, directory: str, since: str) -> bool:
+    def _is_directory_unchanged(self, directory: str, since: str) -> bool:
         find = self.cache.trees.find_directory
         is_touched = directory in self._directories
         return not is_touched and find(self.commit, directory) == find(since, directory)
@@ -322,15 +327,15 @@ class MemoryTree:
             result = merge_trees(scratch, ours, stored, resolve)
         if isinstance(result, MergeConflict):
             return result
-        return self._find_invalid(result) or result
+        return self._find_invalid_file_conflict(result) or result
 
     def _pack_tree(self, before: str, change: TreeDiff) -> tuple[str, Pack]:
         """Return the id of this tree, and a pack of the objects that git needs to merge into it."""
         objects, pack = self.cache.objects, Pack(zlib.Z_NO_COMPRESSION)
-        root = self.cache.open_root(self.commit)
+        root = self.cache.create_root_tree_builder(self.commit)
         needs_every_blob = not has_merge_tree(objects.common_dir)
         for path, new in self.files.items():
-            _put_change(root, new)
+            _apply_change_to_tree(root, new)
             # merge-tree reads only the files that both sides touched and possible rename targets.
             if new.data is not None and (
                 needs_every_blob
@@ -357,7 +362,7 @@ class MemoryTree:
         return contents
 
 
-def _put_change(root: TreeBuilder, change: PathChange) -> None:
+def _apply_change_to_tree(root: TreeBuilder, change: PathChange) -> None:
     mode, blob = change.file or ("", "")
     root.set_entry(change.path.encode(errors="surrogateescape"), mode.encode(), blob)
 
@@ -409,7 +414,7 @@ def write_commits(
             if change.data is not None:
                 _add_merged_blob(pack, change.data, merged.get(change.path))
                 merged[change.path] = change.data
-            _put_change(root, change)
+            _apply_change_to_tree(root, change)
         tree = root.write(pack)
         parent = pack.add("commit", _serialize_commit(new_commit, tree, parent))
         written.append(WrittenCommit(parent, tree))

@@ -331,7 +331,9 @@ def plan_edits(work_tree: str | None, presets: Sequence[Preset], *, remove: bool
     edited_files: dict[str, _EditedFile] = {}
     notes = [] if remove else [preset.note for preset in presets if preset.note]
     for paths, block in (item for preset in presets for item in preset.blocks):
-        other_agents = _find_other_users(work_tree, paths, block, presets) if remove else []
+        other_agents = (
+            _find_agents_sharing_block(work_tree, paths, block, presets) if remove else []
+        )
         if other_agents:
             notes.append(
                 f"{_choose_existing_path(work_tree, paths)} was kept because it is still used by "
@@ -362,7 +364,7 @@ def _plan_block_edit(
     try:
         real_path = resolve_work_tree_path(work_tree, path)
         if real_path not in edited_files:
-            text = _read_or_raise(real_path, path)
+            text = _read_text_or_raise(real_path, path)
             edited_files[real_path] = _EditedFile(path, text, text)
         file = edited_files[real_path]
         if not remove:
@@ -370,7 +372,7 @@ def _plan_block_edit(
         else:
             edited = EditResult(None) if file.after is None else block.remove(file.after)
     except UnsafeEditError as error:
-        manual_step = "remove waggle's content" if remove else f"add {block.manual_hint}"
+        manual_step = "remove waggle's content" if remove else f"add {block.manual_edit_hint}"
         raise WaggleError(
             "invalid",
             f"cannot edit {path}: {error}",
@@ -381,7 +383,7 @@ def _plan_block_edit(
         file.notes.append(edited.note)
 
 
-def _read_or_raise(real_path: str, path: str) -> str | None:
+def _read_text_or_raise(real_path: str, path: str) -> str | None:
     """Return a file's text. Raise UnsafeEditError, or `environment` if it is unreadable."""
     try:
         return read_text_file(real_path)
@@ -396,29 +398,30 @@ def _read_or_raise(real_path: str, path: str) -> str | None:
 def _has_changed_on_disk(real_path: str, file: _EditedFile) -> bool:
     """Return whether the file has been modified since the edit was planned."""
     try:
-        return _read_or_raise(real_path, file.path) != file.before
+        return _read_text_or_raise(real_path, file.path) != file.before
     except UnsafeEditError:
         return True  # it was editable text when the plan was made
 
 
-def _find_other_users(
+def _find_agents_sharing_block(
     work_tree: str, paths: Sequence[str], block: ManagedBlock, removed_presets: Sequence[Preset]
 ) -> list[str]:
     """Return the remaining installed agents that use the same block in the same file."""
-    real_path = _resolve_chosen_path(work_tree, paths)
+    real_path = _resolve_first_existing_path(work_tree, paths)
     return [
         other.name
         for other in PRESETS.values()
         if other not in removed_presets
         and any(
-            other_block == block and _resolve_chosen_path(work_tree, other_paths) == real_path
+            other_block == block
+            and _resolve_first_existing_path(work_tree, other_paths) == real_path
             for other_paths, other_block in other.blocks
         )
         and _is_installed(work_tree, other)
     ]
 
 
-def _resolve_chosen_path(work_tree: str, paths: Sequence[str]) -> str:
+def _resolve_first_existing_path(work_tree: str, paths: Sequence[str]) -> str:
     return os.path.realpath(os.path.join(work_tree, _choose_existing_path(work_tree, paths)))
 
 

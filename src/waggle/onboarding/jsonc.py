@@ -133,7 +133,7 @@ class JsonDocument:
         comma = "," if container.members else ""
         return f"{self.text[:last]}{comma}{self.text[last:offset]}{entry}{self.text[offset:]}"
 
-    def is_only_content(self, container: JsonObject, member: JsonMember) -> bool:
+    def contains_only_member(self, container: JsonObject, member: JsonMember) -> bool:
         """Return whether `container` has nothing besides `member`, not even a comment."""
         other_content = (
             self.text[container.content_start : member.start]
@@ -191,7 +191,7 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
     """Values that older versions of waggle wrote, which are updated."""
 
     @property
-    def manual_hint(self) -> str:
+    def manual_edit_hint(self) -> str:
         return json.dumps({self.parent_key: {self.name: self.value}})
 
     def _render_new_file(self, value: object) -> str:
@@ -234,7 +234,7 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
         inner = self._parse_parent_object(document, outer)
         member = inner.find_member(self.name)
         assert member is not None  # noqa: S101 - checked above
-        is_parent_ours = member.start > inner.content_start and document.is_only_content(
+        is_parent_ours = member.start > inner.content_start and document.contains_only_member(
             inner, member
         )
         edited = (
@@ -301,7 +301,7 @@ class JsonSetting(Struct, frozen=True, kw_only=True):
     value: str
 
     @property
-    def manual_hint(self) -> str:
+    def manual_edit_hint(self) -> str:
         return json.dumps({self.name: self.value})
 
     def add(self, text: str | None) -> EditResult:

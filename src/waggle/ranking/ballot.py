@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, projection, rulings, tiebreak, votes
-from waggle.ranking.candidates import ProposedCandidate, get_unverified_family
+from waggle.ranking.candidates import ProposedCandidate, get_unverified_writer_family
 from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
 from waggle.ranking.rulings import RulingInForce
 from waggle.ranking.track_records import (
@@ -25,7 +25,7 @@ from waggle.ranking.track_records import (
 )
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.utils.ids import get_writer_replica
-from waggle.utils.model import released_alias
+from waggle.utils.model import make_alias_property
 from waggle.utils.text import escape_confusables
 from waggle.view.view import lookup_interned_names
 
@@ -42,7 +42,7 @@ class VoteTally(Struct, frozen=True, gc=False):
     con: int
     """The sum of `50 - score` over all scores below 50."""
 
-    voice = released_alias("group")
+    voice = make_alias_property("group")
 
 
 class CheckSummary(Struct, frozen=True):
@@ -75,14 +75,14 @@ class CheckSummary(Struct, frozen=True):
     lacks_cheat_check: bool = False
     """Whether it passes but, unlike other candidates, was not checked for hard-coded answers."""
 
-    mends = released_alias("fixes")
-    taken_back = released_alias("restored_paths")
-    right = released_alias("right_answers")
-    wrong = released_alias("wrong_answers")
-    void = released_alias("cheated_test")
-    behind = released_alias("failed_peer_test")
-    left_out = released_alias("skipped_commands")
-    doubted = released_alias("lacks_cheat_check")
+    mends = make_alias_property("fixes")
+    taken_back = make_alias_property("restored_paths")
+    right = make_alias_property("right_answers")
+    wrong = make_alias_property("wrong_answers")
+    void = make_alias_property("cheated_test")
+    behind = make_alias_property("failed_peer_test")
+    left_out = make_alias_property("skipped_commands")
+    doubted = make_alias_property("lacks_cheat_check")
 
 
 UNTESTED = CheckSummary()
@@ -117,10 +117,10 @@ class Standing(ProposedCandidate, frozen=True):
     def vote_count(self) -> int:
         return sum(tally.n for tally in self.votes)
 
-    voice = released_alias("group")
-    exams = released_alias("checks")
-    here = released_alias("local_replica")
-    n_votes = released_alias("vote_count")
+    voice = make_alias_property("group")
+    exams = make_alias_property("checks")
+    here = make_alias_property("local_replica")
+    n_votes = make_alias_property("vote_count")
 
 
 class Ballot(Struct, frozen=True):
@@ -213,7 +213,10 @@ def _get_cached_ballot(
     db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str]
 ) -> _CachedBallot:
     """Return the cached ballot without votes, and reload it if the fold's state has changed."""
-    version, cached = projection.get_state_version(db), _ballot_cache.get((task, trusted_replicas))
+    version, cached = (
+        projection.get_ballot_cache_version(db),
+        _ballot_cache.get((task, trusted_replicas)),
+    )
     if cached is None or version is None or cached.version != version:
         if len(_ballot_cache) >= _CACHE_ENTRIES_MAX:
             _ballot_cache.clear()
@@ -228,8 +231,8 @@ def _read_ballot_without_votes(
 ) -> tuple[Ballot, list[int]]:
     track_records = compute_track_records(db, trusted_replicas, task)
     rows = candidates.list_for_task(db, task, trusted_replicas)
-    runs = checks.read_checks_by_others(db, {row.number: row.author for row in rows})
-    for number, answers in _read_answer_checks(
+    runs = checks.read_non_author_checks(db, {row.number: row.author for row in rows})
+    for number, answers in _read_tie_break_checks(
         db, {row.number: task for row in rows}, trusted_replicas
     ).items():
         runs.setdefault(number, []).extend(answers)
@@ -297,12 +300,12 @@ def _read_vote_tallies(
     }
 
 
-def _read_answer_checks(
+def _read_tie_break_checks(
     db: sqlite3.Connection, tasks: Mapping[int, str], trusted_replicas: frozenset[str]
 ) -> dict[int, list[CheckResult]]:
     """Return the checks against tie-break answers. An operator's answers override a judge's."""
     results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
-    for graded in tiebreak.grade_values(db, tasks):
+    for graded in tiebreak.grade_values_against_answers(db, tasks):
         if graded.device in trusted_replicas:
             right = graded.right
             run = CheckResult(
@@ -326,7 +329,7 @@ def _derive_implicit_votes(
 ) -> tuple[VoteTally, ...]:
     failed: dict[str, tuple[VoterGroup, bool]] = {}
     for run in runs:
-        group = track_records.get_group(get_unverified_family(run.checker))
+        group = track_records.get_group(get_unverified_writer_family(run.checker))
         failed_before = failed.get(group.key, (group, False))[1]
         failed[group.key] = group, failed_before or run.failed > run.passed * run.first_pass
     return tuple(
@@ -446,7 +449,7 @@ def count_first_approvals(
 ) -> dict[str, int]:
     """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
     ids = candidates.get_ids_by_number(db, task)
-    counts = votes.count_first_approvals(db, ids, electorate)
+    counts = votes.count_approving_first_votes(db, ids, electorate)
     return {ids[number]: count for number, count in counts.items()}
 
 

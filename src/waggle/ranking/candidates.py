@@ -87,13 +87,13 @@ def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:
     can pose as another kind.
     """
     if not raced:
-        return get_unverified_family(writer, agent.model or agent.vendor)
+        return get_unverified_writer_family(writer, agent.model or agent.vendor)
     replica, _, name = writer.partition("/")
     kind = "model" if agent.model else "vendor" if agent.vendor else "run"
     return f"{replica}/{kind}:{agent.model or agent.vendor or name}"
 
 
-def get_unverified_family(writer: str, claimed_model: str | None = None) -> str:
+def get_unverified_writer_family(writer: str, claimed_model: str | None = None) -> str:
     """Return the family of a writer whose identity no race vouches for."""
     replica, _, name = writer.partition("/")
     return f"{replica}/said-kin:{claimed_model}" if claimed_model else f"{replica}/said:{name}"
@@ -196,7 +196,7 @@ def fold_candidates(
     return new_candidates
 
 
-def apply_ruling(
+def mark_candidates_by_ruling(
     db: sqlite3.Connection,
     task: str,
     ruling: tuple[str | None, int] | None,
@@ -311,7 +311,9 @@ def list_newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
     return db.execute("SELECT id, task FROM candidate ORDER BY n DESC LIMIT ?", (limit,)).fetchall()
 
 
-def list_completions(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
+def list_id_prefix_matches(
+    db: sqlite3.Connection, prefix: str, limit: int
+) -> list[tuple[str, str]]:
     """Return (id, task) for the candidates that match an id prefix; "" means the newest."""
     if not prefix:
         return list_newest(db, limit)

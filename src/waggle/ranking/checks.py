@@ -168,7 +168,7 @@ _SELECT_TEST_RUNS = f"""SELECT r.candidate, k.text, r.failed > r.passed * r.firs
   FROM {_CHECKS_BY_OTHERS} {build_name_join_sql("k", "r.checker")} WHERE r.exam"""
 
 
-def read_checks_by_others(
+def read_non_author_checks(
     db: sqlite3.Connection, authors: Mapping[int, int]
 ) -> dict[int, list[CheckResult]]:
     """Return each candidate's checks, except those by its author.

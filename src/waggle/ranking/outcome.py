@@ -35,13 +35,13 @@ from waggle.ranking.rules import (
     Rule,
     Scores,
     format_test_summary,
-    get_check_sort_key,
+    get_test_result_sort_key,
     has_failed,
     is_untrusted,
 )
 from waggle.ranking.verdicts import format_verdict
 from waggle.utils.ids import blake2b
-from waggle.utils.model import Model, released_alias
+from waggle.utils.model import Model, make_alias_property
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]
 RULED_OUT = "ruled out"
@@ -81,8 +81,8 @@ class Place(Struct, frozen=True, kw_only=True):
         """Why it ranks above the next candidate, or "" for the last rank."""
         return self.explain()
 
-    tell = released_alias("explain")
-    why = released_alias("reason")
+    tell = make_alias_property("explain")
+    why = make_alias_property("reason")
 
 
 class Outcome(Model, frozen=True, kw_only=True):
@@ -102,9 +102,9 @@ class Outcome(Model, frozen=True, kw_only=True):
         first = self.places[0].candidate if self.places else None
         if first is None or not first.checks.passed or self.status != "leading":
             return ()
-        tier = get_check_sort_key(first)
+        tier = get_test_result_sort_key(first)
         not_rejected = (item.candidate for item in self.places if item.candidate.rejected is None)
-        tied = (item for item in not_rejected if get_check_sort_key(item) == tier)
+        tied = (item for item in not_rejected if get_test_result_sort_key(item) == tier)
         by_digest: dict[str, Standing] = {}
         for item in tied:
             by_digest.setdefault(item.result, item)
@@ -183,7 +183,7 @@ def rank_candidates(
     ]
     if places and ordered[0].id == on_branch and len(places) > 1 and places[0].by != "ruling":
         places[0] = replace(places[0], by=ON_BRANCH, explain=lambda: _ON_BRANCH_REASON)
-    if places and (first := _get_ruled_first_rank(ballot, ordered[0])):
+    if places and (first := _get_operator_chosen_winner(ballot, ordered[0])):
         places[0] = first
     status = _compute_status(ballot, contenders, decided, forked=forked)
     rules = [stage.rule.name for stage in stages]
@@ -256,7 +256,7 @@ def _find_decided_candidates(
     )
 
 
-def _get_ruled_first_rank(ballot: Ballot, candidate: Standing) -> Place | None:
+def _get_operator_chosen_winner(ballot: Ballot, candidate: Standing) -> Place | None:
     """Return the first rank as set by an operator, or None if the rules determine it."""
     if candidate.rejected is not None:
         explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
@@ -336,7 +336,7 @@ def _explain_first_rank(
     if first.by in {"ruling", RULED_OUT} and first.reason.startswith("the operator"):
         return f"{first.reason[0].upper()}{first.reason[1:]}"
     if status == "failing":
-        return _describe_failure(places)
+        return _explain_why_no_winner(places)
     if status in {"decided", "contested"}:
         return f"{status.capitalize()}: {first.reason or _DECIDED_REASON}"
     if first.by in _UNCONTESTED_LABELS:
@@ -350,7 +350,7 @@ def _explain_first_rank(
     return f"{candidate.name} leads{f' on {label}' if label else ''}: {last.reason}"
 
 
-def _describe_failure(places: Sequence[Place]) -> str:
+def _explain_why_no_winner(places: Sequence[Place]) -> str:
     first = places[0].candidate
     verdict = first.verdict
     if verdict and (verdict.awaits_review or not first.checks.failed):

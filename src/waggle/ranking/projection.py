@@ -51,7 +51,7 @@ class RankingFold:
         VerdictRecord,
     )
     schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES) + _SCHEMA
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         name: query for owner in _TABLE_MODULES for name, query in owner.DIGESTS.items()
     }
 
@@ -72,7 +72,7 @@ class RankingFold:
         for task in ruled_tasks:
             last = next(iter(rulings.list_for_task(db, task)), None)
             ruling = None if last is None else (last.candidate, last.made)
-            candidates.apply_ruling(db, task, ruling, rulings.get_rejections(db, task))
+            candidates.mark_candidates_by_ruling(db, task, ruling, rulings.get_rejections(db, task))
         if check_entries := by_kind[Check]:
             checks.fold_checks(tables, check_entries)
         for entry, record in by_kind[VerdictRecord]:
@@ -84,13 +84,13 @@ class RankingFold:
         timestamps = [
             _get_effective_timestamp(entry) for entry in entries if type(entry.body) is not Vote
         ]
-        _update_state_version(db, timestamps, first_vote)
+        _update_ballot_cache_version(db, timestamps, first_vote)
 
 
 RANKING_FOLD = RankingFold()
 
 
-def get_state_version(db: sqlite3.Connection) -> int | None:
+def get_ballot_cache_version(db: sqlite3.Connection) -> int | None:
     """Return a value that changes whenever a ballot may have changed, apart from its votes.
 
     Return None if nothing may be cached. The value is random rather than a counter, so that a copy
@@ -112,7 +112,7 @@ def _get_effective_timestamp(entry: Entry) -> int:
     )
 
 
-def _update_state_version(
+def _update_ballot_cache_version(
     db: sqlite3.Connection, timestamps: Sequence[int], first_vote: int
 ) -> None:
     """Change the state version after any non-vote entry, or a vote that predates such an entry.

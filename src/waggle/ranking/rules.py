@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from waggle.ranking.ballot import UNTESTED, Standing
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
-from waggle.ranking.voter_weights import ONE, SCALE_BITS, get_effective_family_size
+from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
 from waggle.utils.text import format_count
 
 SortKey = int | tuple[int, ...]
@@ -101,7 +101,7 @@ def _describe_warnings(candidate: Standing) -> str:
     return f"{warnings}, verified" if _is_verified(candidate) else warnings
 
 
-def _find_tier(candidate: Standing) -> int:
+def _compute_test_result_tier(candidate: Standing) -> int:
     checks, verdict = candidate.checks, candidate.verdict
     if checks.cheated_test:
         return -1
@@ -114,7 +114,7 @@ def _find_tier(candidate: Standing) -> int:
     return 0 if is_untrusted(candidate) else 5
 
 
-def get_check_sort_key(candidate: Standing) -> tuple[int, ...]:
+def get_test_result_sort_key(candidate: Standing) -> tuple[int, ...]:
     """Return a key that ranks passed above untested above failed, then by fewest broken tests.
 
     Untested does not mean failed. A candidate with some or all tests not run ranks above one that
@@ -123,7 +123,7 @@ def get_check_sort_key(candidate: Standing) -> tuple[int, ...]:
     review ranks below clean passes and above failures.
     """
     checks = candidate.checks
-    tier = _find_tier(candidate)
+    tier = _compute_test_result_tier(candidate)
     order = (tier, -checks.breaks, checks.fixes, checks.passed, -checks.failed)
     return *order, -bool(checks.failed_peer_test)
 
@@ -169,7 +169,7 @@ def format_answer_summary(right: int, wrong: int) -> str:
     return f", matches {format_count(right, 'answer')}" if right else ""
 
 
-def _get_first_pass_key(candidate: Standing) -> int:
+def _get_earliest_pass_sort_key(candidate: Standing) -> int:
     checks = candidate.checks
     return -checks.passed_at if checks.passed and not has_failed(candidate) else -(2**63)
 
@@ -202,10 +202,10 @@ def _count_authors_by_group(group: Sequence[Standing]) -> dict[str, tuple[VoterG
 
 def count_effective_authors(group: Sequence[Standing]) -> int:
     """Return the effective number of independent authors of identical candidates, times 2**16."""
-    return sum(get_effective_family_size(n) for _, n in _count_authors_by_group(group).values())
+    return sum(count_effective_family_voters(n) for _, n in _count_authors_by_group(group).values())
 
 
-def _score_by_agreement(contenders: Sequence[Standing], _: int, __: TrackRecords) -> Scores:
+def _score_by_identical_changes(contenders: Sequence[Standing], _: int, __: TrackRecords) -> Scores:
     keys: dict[str, SortKey] = {}
     counts: dict[str, int] = {}
     for group in _group_identical_candidates(contenders):
@@ -222,7 +222,7 @@ GroupSupport = dict[str, tuple[VoterGroup, int, int]]
 """For each voter group: its number of voters and their total strength, times 2**16."""
 
 
-def _collect_support(
+def _collect_groups_for_and_against(
     group: Sequence[Standing], competing_groups: frozenset[str]
 ) -> tuple[GroupSupport, GroupSupport]:
     """Return the voter groups for and against a set of identical candidates.
@@ -242,15 +242,17 @@ def _collect_support(
             voter_group = tally.group
             if tally.ups:
                 own = voter_group.key == candidate.group.key
-                _record_support(
+                _keep_strongest_group_support(
                     pro, voter_group, own + tally.ups, own * ONE + tally.pro * ONE // 50
                 )
             if tally.downs and (voter_group.unverified or voter_group.key not in competing_groups):
-                _record_support(con, voter_group, tally.downs, tally.con * ONE // 50)
+                _keep_strongest_group_support(con, voter_group, tally.downs, tally.con * ONE // 50)
     return pro, con
 
 
-def _record_support(support: GroupSupport, voter_group: VoterGroup, n: int, strength: int) -> None:
+def _keep_strongest_group_support(
+    support: GroupSupport, voter_group: VoterGroup, n: int, strength: int
+) -> None:
     """Record a group's support, unless it already gave more to an identical candidate."""
     before = support.get(voter_group.key)
     if before is None or _combine_group_strength(
@@ -259,7 +261,7 @@ def _record_support(support: GroupSupport, voter_group: VoterGroup, n: int, stre
         support[voter_group.key] = voter_group, n, strength
 
 
-def _list_trusted_support(support: GroupSupport) -> list[tuple[int, int]]:
+def _list_trusted_group_strengths(support: GroupSupport) -> list[tuple[int, int]]:
     """Return (weight index, combined strength) for each trusted voter group."""
     return [
         (voter_group.number, _combine_group_strength(voter_group, n, strength))
@@ -275,7 +277,7 @@ def _combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> i
     effective_voters = (
         ONE - (ONE >> min(n + 2, SCALE_BITS))
         if voter_group.unverified
-        else get_effective_family_size(n)
+        else count_effective_family_voters(n)
     )
     return effective_voters * (strength // n) >> 16
 
@@ -287,13 +289,13 @@ def _score_by_weighted_votes(
     competing_groups = frozenset([candidate.group.key for candidate in contenders])
     support_by_digest: dict[str, tuple[Sequence[Standing], GroupSupport, GroupSupport]] = {}
     for group in _group_identical_candidates(contenders):
-        pro, con = _collect_support(group, competing_groups)
+        pro, con = _collect_groups_for_and_against(group, competing_groups)
         support_by_digest[group[0].result] = group, pro, con
         weight = track_records.weights.weigh_approvals(
-            _list_trusted_support(pro)
-        ) + track_records.weights.weigh_rejections(_list_trusted_support(con))
+            _list_trusted_group_strengths(pro)
+        ) + track_records.weights.weigh_rejections(_list_trusted_group_strengths(con))
         # Ties are broken by rejections that carry no weight, and then by untrusted votes.
-        rejected = sum([strength for _, strength in _list_trusted_support(con)])
+        rejected = sum([strength for _, strength in _list_trusted_group_strengths(con)])
         untrusted = _combine_group_strength(*pro[UNTRUSTED_GROUP]) if UNTRUSTED_GROUP in pro else 0
         keys.update(
             dict.fromkeys([candidate.id for candidate in group], (weight, -rejected, untrusted))
@@ -419,13 +421,13 @@ _ALL_RULES = (
         name="checks",
         label="tests",
         prefers="passed, then untested, then failed; within each, the fewest broken tests",
-        score=_make_scorer(get_check_sort_key, format_test_summary),
+        score=_make_scorer(get_test_result_sort_key, format_test_summary),
     ),
     Rule(
         name="first_pass",
         label="time to pass",
         prefers="the first to pass all its checks",
-        score=_make_scorer(_get_first_pass_key, lambda _: "passed its checks first"),
+        score=_make_scorer(_get_earliest_pass_sort_key, lambda _: "passed its checks first"),
     ),
     Rule(
         name="threshold",
@@ -445,7 +447,7 @@ _ALL_RULES = (
     Rule(
         name="agreement",
         prefers="the identical change produced by the most independent authors",
-        score=_score_by_agreement,
+        score=_score_by_identical_changes,
     ),
     Rule(
         name="size",
@@ -500,7 +502,7 @@ DEFAULT_RULE = "checks > voices > record > unflagged > agreement"
 
 def count_effective_voters(candidate: Standing) -> int:
     """Return the effective number of independent voters on a candidate, times 2**16."""
-    return sum(get_effective_family_size(tally.ups + tally.downs) for tally in candidate.votes)
+    return sum(count_effective_family_voters(tally.ups + tally.downs) for tally in candidate.votes)
 
 
 def format_fixed_point(value: int) -> str:

@@ -26,7 +26,7 @@ class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     """None means that no candidate so far is good enough."""
     reason: Text = ""
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
         fields = (space, self.task, self.candidate or "none", str(self.made), self.reason)
         return "\n".join(("waggle ruling", *fields)).encode()
@@ -47,7 +47,7 @@ class Rejection(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     candidate: Id
     reason: Text = ""
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
         fields = (space, self.task, self.candidate, str(self.made), self.reason)
         return "\n".join(("waggle rejection", *fields)).encode()
@@ -96,7 +96,7 @@ def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejecti
     """Store the decisions that an operator of this store signed, and return their tasks."""
     tasks = set()
     for entry, body in entries:
-        if not tables.is_signed_by_operator(body, body.said(tables.space)):
+        if not tables.is_signed_by_operator(body, body.get_bytes_to_sign(tables.space)):
             continue
         tasks.add(body.task)
         if isinstance(body, Ruling):

@@ -58,7 +58,7 @@ class Answer(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     operator: ShortText = ""
     signature: ShortText = ""
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
         fields = (space, self.task, str(self.made), self.call, self.value)
         return msgspec.json.encode(["waggle answer", *fields])  # a value may contain newlines
@@ -141,7 +141,9 @@ def fold_values_and_answers(
         if isinstance(body, Value):
             row = (tables.intern_name(body.candidate), device, body.call, body.value, entry.at)
             tables.db.execute(_UPSERT_VALUE, row)
-        elif not body.operator or tables.is_signed_by_operator(body, body.said(tables.space)):
+        elif not body.operator or tables.is_signed_by_operator(
+            body, body.get_bytes_to_sign(tables.space)
+        ):
             answerer, signed = body.operator or entry.writer, 1 if body.operator else 0
             columns = (body.value, body.made, entry.id, device, signed)
             tables.db.execute(_UPSERT_ANSWER, (body.task, body.call, answerer, *columns))
@@ -172,7 +174,9 @@ class GradedValue(Struct, frozen=True, gc=False):
     at: int
 
 
-def grade_values(db: sqlite3.Connection, tasks: Mapping[int, str]) -> list[GradedValue]:
+def grade_values_against_answers(
+    db: sqlite3.Connection, tasks: Mapping[int, str]
+) -> list[GradedValue]:
     """Compare candidates' values with the answers. `tasks` maps candidate numbers to task ids.
 
     The latest operator answer applies, or else the latest answer of a judge on the device that

@@ -21,7 +21,7 @@ from waggle.ranking.voter_weights import (
     compute_weights,
 )
 from waggle.utils.ids import get_writer_replica
-from waggle.utils.model import released_alias
+from waggle.utils.model import make_alias_property
 from waggle.view.view import lookup_interned_names
 
 CANDIDATES_MAX = 4096
@@ -47,7 +47,7 @@ class VoterGroup(Struct, frozen=True):
     unverified: bool = False
     """Whether it stands for names that anyone could have invented."""
 
-    made_up = released_alias("unverified")
+    made_up = make_alias_property("unverified")
 
 
 class TrackRecords(Struct, frozen=True):
@@ -110,7 +110,7 @@ def compute_track_records(
         if item.task != excluded_task
     ]
     recent.sort(key=lambda item: (item.at, item.id))
-    outcomes, known_since = _determine_outcomes(db, recent, trusted_replicas)
+    outcomes, known_since = _determine_candidate_correctness(db, recent, trusted_replicas)
     judged = [item for item in recent if item.number in outcomes]
     recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
     cast_votes = [
@@ -167,7 +167,7 @@ class JudgedCandidate(Struct, frozen=True):
     right: bool
 
 
-def list_judged_candidates(
+def list_recent_candidate_outcomes(
     db: sqlite3.Connection, trusted_replicas: frozenset[str]
 ) -> list[JudgedCandidate]:
     """Return the outcomes of the recent candidates of trusted devices, oldest first."""
@@ -177,7 +177,7 @@ def list_judged_candidates(
         for candidate in candidates.list_latest_by_replica(db, replica, SHOWN_MAX)
     ]
     recent.sort(key=lambda candidate: (candidate.at, candidate.id))
-    outcomes, _ = _determine_outcomes(db, recent, trusted_replicas)
+    outcomes, _ = _determine_candidate_correctness(db, recent, trusted_replicas)
     authors = lookup_interned_names(db, {candidate.author for candidate in recent})
     confidences = candidates.get_confidences(db, outcomes)
     return [
@@ -218,7 +218,7 @@ class _HistoryBuilder:
         )
 
 
-def _determine_outcomes(
+def _determine_candidate_correctness(
     db: sqlite3.Connection, recent: Sequence[AuthoredCandidate], trusted_replicas: frozenset[str]
 ) -> tuple[dict[int, bool], dict[int, int]]:
     """Return whether each candidate was right, and since when that has been known.
@@ -238,7 +238,7 @@ def _determine_outcomes(
             db, {item.number: item.author for item in recent}
         )
     ]
-    graded = tiebreak.grade_values(db, {item.number: item.task for item in recent})
+    graded = tiebreak.grade_values_against_answers(db, {item.number: item.task for item in recent})
     test_runs += [
         (item.candidate, item.device, not item.right, item.at) for item in graded if item.signed
     ]

@@ -84,7 +84,7 @@ def format_verdict(verdict: Verdict) -> str:
     return f"{label}: {verdict.reason}" if verdict.reason else label
 
 
-def list_evidence(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
+def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
     """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names."""
     groups = (
         ("proven by", verdict.proving_tests),

@@ -55,7 +55,7 @@ def _is_log2_at_least(numerator: int, denominator: int, units: int) -> bool:
     return bool(left << max(-units, 0) >= right << max(units, 0))
 
 
-def get_effective_family_size(n: int) -> int:
+def count_effective_family_voters(n: int) -> int:
     """Return the number of independent voters that `n` of one family amount to, times 2**16.
 
     Their errors are correlated, so each additional voter adds half as much as the previous one.
@@ -146,7 +146,7 @@ def compute_weights(
 ) -> Weights:
     """Compute the weights of voter groups. `judged_tasks` has each task's correct digests."""
     pair_counts = _PairCounts(histories)
-    records = [_count_with_decay(history.judged) for history in histories]
+    records = [_count_outcomes_with_decay(history.judged) for history in histories]
     average = totals.tasks * totals.right * ONE // max(totals.candidates, 1)
     average = _clamp_probability((average + ONE) // (totals.tasks + 2))
     correlation = _estimate_correlation(
@@ -176,7 +176,7 @@ def compute_weights(
     ]
     weights = _cap_newcomer_weights(_fit_weights(initial, correlation, tasks), histories)
     rejected_accuracies = (
-        _clamp_probability(_estimate_accuracy(_count_with_decay(history.rejected), mean))
+        _clamp_probability(_estimate_accuracy(_count_outcomes_with_decay(history.rejected), mean))
         for history in histories
     )
     return Weights(
@@ -210,7 +210,7 @@ def _cap_newcomer_weights(weights: Sequence[int], histories: Sequence[VoterHisto
 # --- track records -------------------------------------------------------------------------------
 
 
-def _count_with_decay(judged: Sequence[bool]) -> tuple[int, int]:
+def _count_outcomes_with_decay(judged: Sequence[bool]) -> tuple[int, int]:
     """Return the number of correct and of all outcomes, in eighths. Older ones weigh less."""
     right = total = 0
     for age in range(4):

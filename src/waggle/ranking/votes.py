@@ -187,7 +187,7 @@ def read_track_record_votes(
     )
 
 
-def count_first_approvals(
+def count_approving_first_votes(
     db: sqlite3.Connection, candidate_numbers: Iterable[int], electorate: Sequence[str]
 ) -> dict[int, int]:
     """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
@@ -220,7 +220,7 @@ class Opinion(Struct, frozen=True):
     reason: str
 
 
-def list_opinions(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[Opinion]:
+def list_votes_with_reasons(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[Opinion]:
     """Return the votes on some candidates that give a reason, lowest score first."""
     rows = db.execute(
         f"""SELECT c.text, v.text, vote.score, vote.reason FROM vote

@@ -200,7 +200,7 @@ class BubblewrapSandbox:
         for path in exposed_paths:
             self._copy_untracked_file(tree, path)
         env = {
-            **host_tools.filter_environment(environ, is_key_allowed),
+            **host_tools.strip_secret_env_vars(environ, is_key_allowed),
             **_build_path_env(cwd, self.logical_home, environ),
         }
         if broker_socket is not None:
@@ -209,13 +209,17 @@ class BubblewrapSandbox:
         user_args = ("--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid()))
         sandbox_argv = [
             *(() if network else self._build_port_forwarder_argv("outside")),
-            *self._build_overlay_argv(table.prepare_overlay_args()),
+            *self._build_overlay_argv(table.create_overlay_dirs_and_get_args()),
             *_BWRAP_BASE_ARGS,
             *(() if network else ("--unshare-net",)),
             *table.build_bwrap_args(),
             *(user_args if self.use_user_namespace else ()),
             *("--remount-ro", "/", "--chdir", cwd, "--"),
-            *(_build_socket_scope_argv() if network else self._build_port_forwarder_argv("inside")),
+            *(
+                _build_socket_blocker_argv()
+                if network
+                else self._build_port_forwarder_argv("inside")
+            ),
         ]
         return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.run_dir, env=env)
 
@@ -227,7 +231,7 @@ class BubblewrapSandbox:
 
     def _mount_home(self, table: MountTable, tree: Worktree) -> None:
         """Mount the run's home directory, with the caches and settings of the user's tools."""
-        prepared = _get_prepared_tree(tree)
+        prepared = _get_setup_worktree(tree)
         table.add_symlink_chain(self.logical_home)
         table.add_mount("/tmp", _build_private_mount(tree.tmp))  # noqa: S108
         table.add_mount("/var/tmp", _build_private_mount(tree.tmp))  # noqa: S108
@@ -235,7 +239,7 @@ class BubblewrapSandbox:
         if prepared is not None and self.supports_overlays:
             home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
             table.add_overlay(home, {self.home: "."}, remove_conflicts=True)
-        for path in host_tools.find_safe_settings_files(self.home):
+        for path in host_tools.find_secret_free_settings_files(self.home):
             table.expose_path(path)
         for name in host_tools.CACHE_DIRS:
             path = os.path.join(self.home, name)
@@ -337,7 +341,7 @@ class BubblewrapSandbox:
         self, table: MountTable, tree: Worktree, name: str, path: str, mount_points: dict[str, str]
     ) -> None:
         """Mount parts of the user's directory `path` as an overlay, with setup's changes on top."""
-        prepared = _get_prepared_tree(tree)
+        prepared = _get_setup_worktree(tree)
         lower_dirs = [path]
         if prepared is not None:
             lower_dirs = [mounts.get_overlay_upper_dir(prepared, name), path]
@@ -383,7 +387,7 @@ def _mount_system_dirs(table: MountTable) -> None:
         table.hide_path(path)
 
 
-def _build_socket_scope_argv() -> tuple[str, ...]:
+def _build_socket_blocker_argv() -> tuple[str, ...]:
     """Return the command that blocks other processes' abstract sockets on a shared network."""
     if landlock.get_abi_version() < landlock.SCOPING_MIN_ABI:
         return ()
@@ -424,7 +428,7 @@ def _build_private_mount(directory: str) -> Mount:
     return Mount(option="--bind", source=directory, layers=(directory,), remove_conflicts=True)
 
 
-def _get_prepared_tree(tree: Worktree) -> Worktree | None:
+def _get_setup_worktree(tree: Worktree) -> Worktree | None:
     provisions = mounts.read_provisions(tree)
     return provisions.prepared if provisions else None
 

@@ -79,7 +79,7 @@ class CopyingSandbox:
             os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.run_dir}/bin/waggle"
         )
         if self.is_confined:
-            for path in self._list_home_paths():
+            for path in self._list_needed_home_paths():
                 _symlink_if_missing(path, os.path.join(tree.home, os.path.relpath(path, self.home)))
             if prepared is not None:
                 mounts.copy_caches(prepared, tree)
@@ -107,7 +107,7 @@ class CopyingSandbox:
         path_map = self._build_path_map(tree)
         env = {
             name: _replace_paths(value, path_map)
-            for name, value in host_tools.filter_environment(environ, key_filter).items()
+            for name, value in host_tools.strip_secret_env_vars(environ, key_filter).items()
         }
         path = env.get("PATH") or os.defpath
         cwd = os.path.join(tree.tree, directory) if directory else tree.tree
@@ -133,12 +133,12 @@ class CopyingSandbox:
         caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
         return [tree.tree, tree.home, tree.tmp, tree.overlay_dir, *caches, *self.access.writable]
 
-    def _list_home_paths(self) -> list[str]:
+    def _list_needed_home_paths(self) -> list[str]:
         """Return the tools, settings and caches in the user's home that a run may need."""
         caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
         paths = [
             *host_tools.find_tool_paths(self.home, self.environ, ()),
-            *host_tools.find_safe_settings_files(self.home),
+            *host_tools.find_secret_free_settings_files(self.home),
             *caches,
         ]
         return [path for path in paths if path.startswith(f"{self.home}/") and os.path.exists(path)]

@@ -61,7 +61,7 @@ _SECRET_SETTING = re.compile(
 """Matches text that suggests a secret in a settings file."""
 
 
-def filter_environment(
+def strip_secret_env_vars(
     environ: Mapping[str, str], is_key_allowed: Callable[[str], bool]
 ) -> dict[str, str]:
     """Return `environ` without the variables that look like secrets, unless they are allowed.
@@ -82,7 +82,7 @@ def _looks_like_secret(name: str, value: str) -> bool:
     return bool(_URL_PASSWORD.search(value)) and not _LOCAL_URL.search(value)
 
 
-def find_safe_settings_files(home: str) -> list[str]:
+def find_secret_free_settings_files(home: str) -> list[str]:
     """Return the settings files in `home` that contain no secret."""
     paths = []
     for name in SETTINGS_FILES:

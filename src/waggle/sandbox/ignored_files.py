@@ -2,8 +2,8 @@
 
 Tools fill ignored directories with dependencies, caches and build output. Directories that are
 marked as such or have a well-known name are not an agent's work. Neither are the files that the
-project's tests generate on the base: `record_test_artifacts` records those, and `list_ignored_work`
-leaves them out.
+project's tests generate on the base: `write_test_artifact_patterns` records those, and
+`list_ignored_paths_changed_by_run` leaves them out.
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ _FilePattern = tuple[str, str]
 """A directory and a file name suffix."""
 
 
-def list_ignored_work(
+def list_ignored_paths_changed_by_run(
     repository: Repository, tree: Worktree, artifact_lists: Sequence[str] = ()
 ) -> list[str]:
     """Return the ignored paths that a run created or changed, except those that tools generate.
 
-    `artifact_lists` are files written by `record_test_artifacts`.
+    `artifact_lists` are files written by `write_test_artifact_patterns`.
     """
     patterns = {
         tuple(pattern)
@@ -62,7 +62,7 @@ def list_ignored_work(
     return sorted(path for path in changed if not patterns & set(_iter_file_patterns(path)))
 
 
-def record_test_artifacts(repository: Repository, tree: Worktree, path: str) -> None:
+def write_test_artifact_patterns(repository: Repository, tree: Worktree, path: str) -> None:
     """Write to `path` the patterns of the ignored files that tests generated in `tree`."""
     patterns = {
         next(_iter_file_patterns(changed_path))
@@ -118,7 +118,7 @@ def _walk_changed_files(root: str, path: str, user_root: str, since_ns: int) -> 
     run_path, user_path = os.path.join(root, path), os.path.join(user_root, path)
     if os.path.isdir(run_path) and not os.path.islink(run_path):
         if not (is_generated_dir(run_path) or is_generated_dir(user_path)):
-            for name in _list_readable_dir(run_path):
+            for name in _list_dir_if_readable(run_path):
                 yield from _walk_changed_files(root, os.path.join(path, name), user_root, since_ns)
     elif _was_written_since(run_path, since_ns) and not capture.are_files_equal(
         run_path, user_path
@@ -134,7 +134,7 @@ def _was_written_since(path: str, since_ns: int) -> bool:
     )
 
 
-def _list_readable_dir(directory: str) -> list[str]:
+def _list_dir_if_readable(directory: str) -> list[str]:
     with contextlib.suppress(PermissionError):  # what cannot be read does not count as work
         return os.listdir(directory)
     return []

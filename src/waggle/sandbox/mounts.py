@@ -71,7 +71,7 @@ class Overlay:
         """The overlay's mount point, on the host but in the sandbox's private mount namespace."""
         return os.path.join(self.directory, "all")
 
-    def prepare_mount_args(self) -> tuple[str, str]:
+    def create_dirs_and_get_mount_args(self) -> tuple[str, str]:
         """Create the overlay's directories and return its arguments for `MOUNT_OVERLAYS_SCRIPT`."""
         work = os.path.join(self.directory, "work")
         remove_run_dir(work)  # a volatile mount rejects a work directory that was used before
@@ -182,15 +182,17 @@ class MountTable:
             is_redundant = mount.option == "--symlink" and self.is_exposed(
                 os.path.dirname(mount_point)
             )
-            if not is_redundant and self._clear_mount_point(mount_point, mount):
+            if not is_redundant and self._try_clear_mount_point(mount_point, mount):
                 args += [mount.option, *([mount.source] if mount.source else []), mount_point]
         return args
 
-    def prepare_overlay_args(self) -> list[str]:
+    def create_overlay_dirs_and_get_args(self) -> list[str]:
         """Prepare the overlays and return the arguments for `MOUNT_OVERLAYS_SCRIPT`."""
-        return [arg for overlay in self._overlays for arg in overlay.prepare_mount_args()]
+        return [
+            arg for overlay in self._overlays for arg in overlay.create_dirs_and_get_mount_args()
+        ]
 
-    def _clear_mount_point(self, mount_point: str, mount: Mount) -> bool:
+    def _try_clear_mount_point(self, mount_point: str, mount: Mount) -> bool:
         """Return whether no file left by an agent blocks a mount, removing it if allowed."""
         parent = (
             self._find_enclosing_mount(os.path.dirname(mount_point)) if mount_point != "/" else None
@@ -199,7 +201,7 @@ class MountTable:
             return True
         components = os.path.relpath(mount_point, parent).split("/")
         for layer in self._mounts[parent].layers:
-            obstacle = _find_obstacle(layer, components, is_dir=mount.is_dir)
+            obstacle = _find_path_blocking_mount(layer, components, is_dir=mount.is_dir)
             if obstacle and self._mounts[parent].remove_conflicts:
                 remove_run_dir(obstacle)
             elif obstacle:
@@ -207,7 +209,7 @@ class MountTable:
         return True
 
 
-def _find_obstacle(root: str, parts: Sequence[str], *, is_dir: bool) -> str | None:
+def _find_path_blocking_mount(root: str, parts: Sequence[str], *, is_dir: bool) -> str | None:
     """Return the first path below `root` that is a symlink or of the wrong type, or None."""
     current = root
     for depth, part in enumerate(parts, 1):
@@ -255,7 +257,7 @@ class Provisions(Struct, frozen=True, kw_only=True):
     setup removed.
     """
 
-    def is_replaced(self, path: str) -> bool:
+    def hides_user_version(self, path: str) -> bool:
         """Return whether the user's own version of `path` must stay hidden."""
         return any(f"{path}/".startswith(f"{replaced}/") for replaced in self.replaced)
 
@@ -356,7 +358,7 @@ def provision_files(
     setup_provisions = (read_provisions(prepared) if prepared else None) or Provisions()
     mounts, links = list(setup_provisions.mounts), dict(setup_provisions.links)
     hidden = Provisions(replaced=(*setup_provisions.replaced, *withheld))
-    paths = [path for path in paths if not hidden.is_replaced(path)]
+    paths = [path for path in paths if not hidden.hides_user_version(path)]
     if prepared:
         setup_git = TreeGit(repository, prepared)
         paths = [*paths, *_list_untracked(setup_git), *_list_untracked(setup_git, "--ignored")]
@@ -364,8 +366,8 @@ def provision_files(
     copied: list[str] = []
     has_build_output, last_path = False, ""
     for path in sorted(set(paths) - {*mounts, *links}):
-        source = _find_source(
-            None if hidden.is_replaced(path) else repository.work_tree, path, prepared
+        source = _find_setup_or_user_path(
+            None if hidden.hides_user_version(path) else repository.work_tree, path, prepared
         )
         if (
             (last_path and path.startswith(f"{last_path}/"))
@@ -420,7 +422,7 @@ def create_mask_layer(tree: Worktree) -> str:
     An overlay merges directories from the top down until it meets a file of the same name.
     """
     provisions, mask = read_provisions(tree) or Provisions(), os.path.join(tree.overlay_dir, "mask")
-    for path in filter(provisions.is_replaced, provisions.mounts):
+    for path in filter(provisions.hides_user_version, provisions.mounts):
         if is_path_free(mask, path):
             os.makedirs(os.path.dirname(os.path.join(mask, path)), exist_ok=True)
             with open(os.path.join(mask, path), "wb"):
@@ -441,7 +443,9 @@ def copy_caches(prepared: Worktree, tree: Worktree) -> None:
             copy_path(source, os.path.join(tree.home, name))
 
 
-def _find_source(work_tree: str | None, path: str, prepared: Worktree | None) -> str | None:
+def _find_setup_or_user_path(
+    work_tree: str | None, path: str, prepared: Worktree | None
+) -> str | None:
     """Return setup's version of `path`, or else the user's. Return None if neither has content."""
     roots = (prepared.tree if prepared else None, work_tree)
     for root in roots:

@@ -22,7 +22,7 @@ HOST = "127.0.0.1"
 _CHUNK_BYTES = 64 * 1024
 
 
-def run_host_side(ports: list[int], command: list[str]) -> int:
+def run_sandbox_and_forward_ports(ports: list[int], command: list[str]) -> int:
     """Start a sandbox, forward its ports until it exits, and return its exit status."""
     host_end, sandbox_end = socket.socketpair()
     with host_end:
@@ -36,7 +36,7 @@ def run_host_side(ports: list[int], command: list[str]) -> int:
     return sandbox.wait()
 
 
-def run_sandbox_side(ports: list[int], command: list[str]) -> None:
+def listen_on_ports_and_exec(ports: list[int], command: list[str]) -> None:
     """Listen on `ports`, pass the sockets to the host side, and exec `command`."""
     listeners = [socket.create_server((HOST, port)) for port in ports]
     with socket.socket(fileno=int(os.environ.pop(CHANNEL_FD_VARIABLE))) as channel:
@@ -72,6 +72,6 @@ if __name__ == "__main__":
     _, port_list, side, *command_argv = sys.argv
     requested_ports = [int(number) for number in port_list.split(",")]
     if side == "inside":
-        run_sandbox_side(requested_ports, command_argv)
-    status = run_host_side(requested_ports, command_argv)
+        listen_on_ports_and_exec(requested_ports, command_argv)
+    status = run_sandbox_and_forward_ports(requested_ports, command_argv)
     sys.exit(status if status >= 0 else 128 - status)

@@ -63,7 +63,7 @@ async def start_process(
     """
     _write_pid_file(pid_file, None)
     try:
-        with _open_streams(stdin, log_path) as (source, sink):
+        with _open_stdin_and_log(stdin, log_path) as (source, sink):
             process = await asyncio.create_subprocess_exec(
                 *argv,
                 cwd=cwd,
@@ -84,7 +84,7 @@ async def start_process(
 
 
 @contextlib.contextmanager
-def _open_streams(stdin: bytes, log_path: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+def _open_stdin_and_log(stdin: bytes, log_path: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
     """Yield a file that contains `stdin`, and the log file opened for appending."""
     os.makedirs(os.path.dirname(log_path), exist_ok=True)
     fd = os.open(log_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -212,7 +212,7 @@ def kill_orphans(pid_file: str) -> bool:
         groups = [
             process.pid
             for process in psutil.process_iter()
-            if _is_marked_group_leader(process, pid_file)
+            if _is_group_leader_for_pid_file(process, pid_file)
         ]
     elif get_start_time(pid) in {None, start_time} and any(
         _is_live_group_member(process, pid, start_time) for process in psutil.process_iter()
@@ -225,7 +225,7 @@ def kill_orphans(pid_file: str) -> bool:
     return bool(groups)
 
 
-def _is_marked_group_leader(process: psutil.Process, pid_file: str) -> bool:
+def _is_group_leader_for_pid_file(process: psutil.Process, pid_file: str) -> bool:
     """Return whether `process` leads a group and was started with this `pid_file`."""
     try:
         is_leader = sys.platform == "win32" or os.getpgid(process.pid) == process.pid

@@ -74,7 +74,7 @@ def looks_random(value: str) -> bool:
     return mixed and not is_address
 
 
-def is_plain_text(text: str) -> bool:
+def is_line_of_ordinary_words(text: str) -> bool:
     """Return whether `text` is one line of ordinary words, in which no rule can find a secret.
 
     This is true for most titles and reasons, so the patterns need not be loaded for them.
@@ -105,16 +105,16 @@ class LocalSecrets:
         self._cached_listing: tuple[int, list[str]] = (-1, [])
         self._cached_files: dict[str, tuple[int, int, dict[str, str]]] = {}
 
-    def get_values(self) -> dict[str, str]:
+    def get_variable_names_by_secret(self) -> dict[str, str]:
         """Return each secret value, mapped to the name of its variable."""
         secrets = dict(self._environ_secrets)
         for path in self._list_env_paths():
-            secrets.update(self._read_env_file(path))
+            secrets.update(self._read_env_file_secrets(path))
         return secrets
 
     def has_secret_in(self, text: str) -> bool:
         """Return whether a single line of text contains any of the secrets."""
-        return any(value in text for value in self.get_values())
+        return any(value in text for value in self.get_variable_names_by_secret())
 
     def _list_env_paths(self) -> list[str]:
         """Return the `.env` files in the root of the working tree and its direct subdirectories."""
@@ -129,7 +129,7 @@ class LocalSecrets:
             return []
         return self._cached_listing[1]
 
-    def _read_env_file(self, path: str) -> dict[str, str]:
+    def _read_env_file_secrets(self, path: str) -> dict[str, str]:
         try:
             file_stat = os.stat(path)
             size, mtime_ns, secrets = self._cached_files.get(path, (-1, -1, {}))

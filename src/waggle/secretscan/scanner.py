@@ -205,11 +205,11 @@ def _find_tokens(text: str) -> Iterator[tuple[int, str]]:
     for rule, literal, pattern in _TOKEN_RULES:
         if literal in text:
             for match in _compile_pattern(pattern).finditer(text):
-                if not match.re.groups or _is_real_value(match[1] or ""):
+                if not match.re.groups or _is_non_placeholder_value(match[1] or ""):
                     yield match.start(), rule
 
 
-def _is_real_value(value: str) -> bool:
+def _is_non_placeholder_value(value: str) -> bool:
     """Return whether a captured value, such as a URL's password, exists and is no placeholder."""
     return not (
         value.casefold() in _PLACEHOLDERS

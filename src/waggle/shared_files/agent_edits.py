@@ -20,7 +20,12 @@ from waggle.shared_files.known_versions import DB_FILE, VersionStore
 from waggle.shared_files.merged_text import UnreadableTextError, read_blob_text
 from waggle.shared_files.secret_lines import strip_secret_lines
 from waggle.space import Draft
-from waggle.state.file_saves import FileOffer, FileSave, has_offers, list_file_offers
+from waggle.state.file_saves import (
+    FileOffer,
+    FileSave,
+    has_candidate_file_edits,
+    list_candidate_file_edits,
+)
 from waggle.textmerge.merge import Text, merge_text
 from waggle.utils.ids import get_writer_replica
 
@@ -69,10 +74,10 @@ def _iter_candidate_edits(
 ) -> Iterator[tuple[str, tuple[Text, Text]]]:
     """Yield a candidate's shared-file edits, as published by the device that produced it."""
     db = space.refresh_view()
-    if not has_offers(db, candidate):
+    if not has_candidate_file_edits(db, candidate):
         return
     author = candidates.get_origin(db, candidate).author
-    for file_offer in list_file_offers(db, candidate, get_writer_replica(author)):
+    for file_offer in list_candidate_file_edits(db, candidate, get_writer_replica(author)):
         with suppress(UnreadableTextError):  # not here yet, or not text
             yield (
                 file_offer.path,
@@ -139,7 +144,9 @@ def format_edits_diff(space: LocalSpace, candidate: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def apply_edits(space: LocalSpace, candidate: str, by: Agent, *, revert: bool) -> list[str]:
+def apply_or_revert_edits(
+    space: LocalSpace, candidate: str, by: Agent, *, revert: bool
+) -> list[str]:
     """Save a candidate's shared-file edits, or revert them, and return their paths.
 
     Raises like `LocalSpace.append_all`.

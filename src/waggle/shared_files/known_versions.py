@@ -186,14 +186,14 @@ class VersionStore:
         selection = f"SELECT n FROM held WHERE path=? ORDER BY n {limit_clause}"  # noqa: S608 - a constant clause
         self.db.execute(f"DELETE FROM held WHERE n IN ({selection})", (path, count))  # noqa: S608
 
-    def add_reading(self, path: str, reading: Reading) -> None:
+    def add_pending_disk_reading(self, path: str, reading: Reading) -> None:
         """Store a text that was read from disk until it is saved to the log."""
         self.db.execute(
             "INSERT INTO reading(path, at, text, was_read) VALUES(?,?,?,?)",
             (path, reading.at, compress_text(reading.text), reading.was_read),
         )
 
-    def load_readings(self) -> dict[str, list[tuple[int, Reading]]]:
+    def load_pending_disk_readings(self) -> dict[str, list[tuple[int, Reading]]]:
         """Return the readings that are not saved yet, by file, with their sequence numbers."""
         readings: dict[str, list[tuple[int, Reading]]] = {}
         rows = self.db.execute("SELECT n, path, at, text, was_read FROM reading ORDER BY n")
@@ -203,7 +203,7 @@ class VersionStore:
             )
         return readings
 
-    def delete_readings(self, path: str, last_number: int) -> None:
+    def delete_saved_disk_readings(self, path: str, last_number: int) -> None:
         """Delete a file's readings up to `last_number`, which have been saved."""
         self.db.execute("DELETE FROM reading WHERE path=? AND n<=?", (path, last_number))
 

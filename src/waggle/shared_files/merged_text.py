@@ -34,7 +34,7 @@ def read_blob_text(space: LocalSpace, oid: str | None) -> Text:
         raise UnreadableTextError(oid) from error
 
 
-def apply_save(space: LocalSpace, text: Text, save: StoredSave) -> Text:
+def merge_save_into_text(space: LocalSpace, text: Text, save: StoredSave) -> Text:
     """Return `text` with `save` merged in. Raises `UnreadableTextError`."""
     return merge_text(read_blob_text(space, save.base), text, read_blob_text(space, save.text))
 
@@ -46,7 +46,7 @@ def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Te
     result for the longest known prefix of saves is reused.
     """
     file_saves = list_file_saves(space.refresh_view(), path)
-    prefix_hashes = _hash_prefixes(file_saves)
+    prefix_hashes = _hash_saves_cumulatively(file_saves)
     cached, start, text = store.load_merge_cache(path), 0, None
     for count in range(len(file_saves), 0, -1):
         if prefix_hashes[count - 1] in cached:
@@ -55,7 +55,7 @@ def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Te
     is_complete = True
     for save, prefix_hash in zip(file_saves[start:], prefix_hashes[start:], strict=True):
         try:
-            text = apply_save(space, text, save)
+            text = merge_save_into_text(space, text, save)
         except UnreadableTextError:
             is_complete = False
         if is_complete:
@@ -68,13 +68,13 @@ def replay_saves(space: LocalSpace, file_saves: Sequence[StoredSave]) -> Text:
     text: Text = None
     for save in file_saves:
         try:
-            text = apply_save(space, text, save)
+            text = merge_save_into_text(space, text, save)
         except UnreadableTextError:  # skipped for now, as in `compute_merged_text`
             continue
     return text
 
 
-def _hash_prefixes(file_saves: Sequence[StoredSave]) -> list[bytes]:
+def _hash_saves_cumulatively(file_saves: Sequence[StoredSave]) -> list[bytes]:
     """Return, for each save, a hash that identifies it together with all earlier saves."""
     hashes: list[bytes] = []
     digest = bytes([MERGE_RULES_VERSION])

@@ -42,7 +42,7 @@ class SharedFileReader:
         """Each file's descriptor, and when another process last read it."""
         self._pending: list[tuple[str, Reading]] = []
 
-    def scan(self, shared_paths: Sequence[str]) -> bool:
+    def scan_for_changes(self, shared_paths: Sequence[str]) -> bool:
         """Read the files under `shared_paths`, and return whether any has changed."""
         with self.lock:
             known_paths = {
@@ -62,11 +62,16 @@ class SharedFileReader:
         self.unshareable.pop(path, None)
         if text != self._last_texts.get(path):
             self._pending.append(
-                (path, Reading(self._get_change_time(path), text, self._check_was_read(path)))
+                (
+                    path,
+                    Reading(
+                        self._get_change_time(path), text, self._was_previous_version_read(path)
+                    ),
+                )
             )
             self._last_texts[path] = text
         elif self._tracks_reads and path not in self._open_files:
-            self._check_was_read(path)
+            self._was_previous_version_read(path)
 
     def _get_change_time(self, path: str) -> float:
         """Return when a file was written or removed, as far as the file system can tell."""
@@ -78,7 +83,7 @@ class SharedFileReader:
             full_path = os.path.dirname(full_path)
         return min(now, os.lstat(full_path).st_mtime)
 
-    def _check_was_read(self, path: str) -> bool:
+    def _was_previous_version_read(self, path: str) -> bool:
         """Return whether anyone read the file's previous version, or True if that is unknown."""
         if not self._tracks_reads:
             return True
@@ -113,7 +118,7 @@ class SharedFileReader:
         The caller must hold the lock.
         """
         self._last_texts[path] = text
-        return self._check_was_read(path)
+        return self._was_previous_version_read(path)
 
     def close(self) -> None:
         """Close the files that were kept open."""

@@ -29,7 +29,12 @@ from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
 from waggle.space import Draft
 from waggle.state.file_saves import FileSave, list_saved_paths
-from waggle.textmerge.base_version import FileVersion, Reading, TextChange, classify_readings
+from waggle.textmerge.base_version import (
+    FileVersion,
+    Reading,
+    TextChange,
+    infer_changes_and_extend_history,
+)
 from waggle.textmerge.merge import Text
 
 if TYPE_CHECKING:
@@ -58,7 +63,7 @@ class FileSynchronizer:
         self.space, self.store, self.reader = space, store, reader
         self.files: SharedFiles = reader.files
         self._file_states = store.load_file_states()
-        self._pending = store.load_readings()
+        self._pending = store.load_pending_disk_readings()
         self._histories: dict[str, list[FileVersion]] = {}
         self._write_count = 0
         self._unshareable = {
@@ -72,11 +77,11 @@ class FileSynchronizer:
     def sync_files(self, now: float) -> None:
         """Store new readings, save settled changes, and write incoming changes to disk."""
         self._store_readings(self.reader.take_readings())
-        self._check_replaced_files(now)
+        self._scan_replaced_for_late_writes(now)
         shared_paths, self.is_unsettled = self.store.list_shared_paths(), False
-        self._update_unshareable()
-        for path in self._find_settled_paths(now, shared_paths):
-            self._save_changes(path, now)
+        self._mark_unreadable_files_blocked()
+        for path in self._find_paths_ready_to_save(now, shared_paths):
+            self._append_changes_to_log(path, now)
         for path, text in self._compute_merged_texts(shared_paths).items():
             self._write_back_if_idle(path, text, now, shared_paths)
 
@@ -88,13 +93,13 @@ class FileSynchronizer:
             return
         with self.store.transaction():
             for path, reading in readings:
-                self.store.add_reading(path, reading)
+                self.store.add_pending_disk_reading(path, reading)
                 if not from_replaced_file:
                     self._record_file_state(path, reading.text, reading.at)
-        self._pending = self.store.load_readings()
-        self._report_phase("read")
+        self._pending = self.store.load_pending_disk_readings()
+        self._signal_crash_point("read")
 
-    def _update_unshareable(self) -> None:
+    def _mark_unreadable_files_blocked(self) -> None:
         """Mark files as blocked for as long as they cannot be read as text."""
         unshareable = dict(self.reader.unshareable)
         for path in self._unshareable - unshareable.keys():
@@ -103,7 +108,7 @@ class FileSynchronizer:
             self._set_blocked_reason(path, reason)
         self._unshareable = {*unshareable}
 
-    def _report_phase(self, phase: str) -> None:
+    def _signal_crash_point(self, phase: str) -> None:
         self.space.runtime.on_crash_point(f"file {phase}")
 
     def _record_file_state(
@@ -114,7 +119,7 @@ class FileSynchronizer:
 
     # --- --- Saving --- --------------------------------------------------------------------------
 
-    def _find_settled_paths(self, now: float, shared_paths: Sequence[str]) -> list[str]:
+    def _find_paths_ready_to_save(self, now: float, shared_paths: Sequence[str]) -> list[str]:
         """Return the files whose changes are ready to be saved."""
         latest = {path: rows[-1][1] for path, rows in self._pending.items()}
         missing = {path: reading.at for path, reading in latest.items() if reading.text is None}
@@ -129,10 +134,10 @@ class FileSynchronizer:
                 path for path in missing if find_shared_root(path, shared_paths) == shared_path
             ]
             if now - max(missing[path] for path in missing_in_root) >= DELETION_DELAY_S:
-                settled += self._confirm_deletions(shared_path, missing_in_root, now)
+                settled += self._confirm_deletions_or_restore(shared_path, missing_in_root, now)
         return sorted(settled)
 
-    def _confirm_deletions(
+    def _confirm_deletions_or_restore(
         self, shared_path: str, missing: Sequence[str], now: float
     ) -> Sequence[str]:
         """Return the missing files that were deleted on purpose. The others are restored."""
@@ -157,7 +162,7 @@ class FileSynchronizer:
 
     def _discard_readings(self, path: str) -> None:
         """Discard a file's pending readings without saving them."""
-        self.store.delete_readings(path, self._pending.pop(path)[-1][0])
+        self.store.delete_saved_disk_readings(path, self._pending.pop(path)[-1][0])
 
     def _is_root_missing(self, shared_path: str) -> bool:
         """Return whether a shared directory that had files is gone, for example unmounted."""
@@ -167,13 +172,15 @@ class FileSynchronizer:
         )
         return had_files and not os.path.isdir(os.path.join(self.files.root, shared_path))
 
-    def _save_changes(self, path: str, now: float) -> None:
+    def _append_changes_to_log(self, path: str, now: float) -> None:
         """Append a file's changes to the log. Repeating this after a crash adds nothing."""
         rows = self._pending[path]
         before = self._get_history(path)
         history = before[:]
-        changes = [*classify_readings(history, [reading for _, reading in rows])]
-        drafts = [self._build_save_draft(path, change) for change in changes if change.is_save]
+        changes = [*infer_changes_and_extend_history(history, [reading for _, reading in rows])]
+        drafts = [
+            self._build_save_draft(path, change) for change in changes if change.should_publish
+        ]
         try:
             if drafts:
                 self.space.refresh_view()
@@ -181,10 +188,10 @@ class FileSynchronizer:
         except WaggleError as error:
             self._set_blocked_reason(path, error.message)
             return
-        self._report_phase("appended")
+        self._signal_crash_point("appended")
         with self.store.transaction():
             self._histories[path] = self.store.update_history(path, before, history)
-            self.store.delete_readings(path, rows[-1][0])
+            self.store.delete_saved_disk_readings(path, rows[-1][0])
             for change in changes:
                 if notice := _format_change_notice(change, history[-1].text):
                     self.store.add_notice(path, now, notice)
@@ -229,7 +236,7 @@ class FileSynchronizer:
         # A text may arrive after the entry that names it, which changes the journal's git state.
         state = (
             self.space.view.get_data_version(),
-            self.space.journal.get_version(),
+            self.space.journal.get_change_token(),
             tuple(shared_paths),
         )
         if self._merged_cache[0] != state:
@@ -273,7 +280,7 @@ class FileSynchronizer:
         )
         if text is not None:
             self.files.stage_text(path, text, replaced.name)
-        self._report_phase("prepared")
+        self._signal_crash_point("prepared")
         with self.reader.lock:
             if self.reader.has_pending_reading(path):
                 os.remove(os.path.join(self.files.staging_dir, replaced.name))
@@ -285,12 +292,12 @@ class FileSynchronizer:
                 history = self._histories[path] = self.store.update_history(
                     path, history, new_history
                 )
-            self._report_phase("noted")
+            self._signal_crash_point("noted")
             if text is None:
                 self.files.move_aside(path, replaced.name)
             else:
                 self.files.swap_in_staged(path, replaced.name)
-            self._report_phase("exchanged")
+            self._signal_crash_point("exchanged")
             was_read = self.reader.record_write(path, text)
         previous_state = self._file_states.get(path)
         with self.store.transaction():
@@ -307,10 +314,10 @@ class FileSynchronizer:
                     replaced.name, path, now, previous_state.text if previous_state else None
                 )
             )
-        self._report_phase("written")
-        self._check_replaced_files(now)
+        self._signal_crash_point("written")
+        self._scan_replaced_for_late_writes(now)
 
-    def _check_replaced_files(self, now: float) -> None:
+    def _scan_replaced_for_late_writes(self, now: float) -> None:
         """Read swapped-out files again, in case someone wrote to them at the last moment."""
         for replaced in self.store.list_replaced_files():
             full_path = os.path.join(self.files.staging_dir, replaced.name)

@@ -100,7 +100,7 @@ def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event
         try:
             while not finished.is_set():
                 notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
-                synchronizer.reader.scan(shared_paths)
+                synchronizer.reader.scan_for_changes(shared_paths)
                 notifier.wait(TICK_S, time.sleep)
         except OSError as error:
             errors.append(error)

@@ -57,7 +57,7 @@ CREATE TABLE run_answer(id TEXT PRIMARY KEY, question TEXT NOT NULL, replica TEX
 CREATE INDEX run_question_replica ON run_question(replica);
 CREATE INDEX run_answer_question ON run_answer(question);
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "run_question": "SELECT * FROM run_question ORDER BY id",
         "run_answer": "SELECT * FROM run_answer ORDER BY id",
     }
@@ -135,7 +135,7 @@ def find_question(
     return matching[-1] if matching else None
 
 
-def find_resumed_question(
+def find_question_that_started_run(
     db: sqlite3.Connection, task: str, replica: str, slot: int
 ) -> AgentQuestion | None:
     """Return the question whose answer started the run `slot`, if `waggle answer` started it."""

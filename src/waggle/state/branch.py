@@ -124,7 +124,7 @@ class BranchFold:
         TreeClaim, TreeCheck, ResultBreaks, ResultChosen, ResultLanded,
     )  # fmt: skip
     schema = SCHEMA
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "tree_claim": "SELECT * FROM tree_claim ORDER BY tree, tests, writer",
         "tree_check": "SELECT * FROM tree_check ORDER BY tree, tests, replica",
         "result_breaks": "SELECT * FROM result_breaks ORDER BY candidate, replica",
@@ -227,7 +227,9 @@ class Blame(Struct, frozen=True):
     failing: tuple[str, ...] = ()
 
 
-def read_blame(db: sqlite3.Connection, gate: int, trusted: Iterable[str]) -> dict[str, Blame]:
+def read_latest_blame_by_candidate(
+    db: sqlite3.Connection, gate: int, trusted: Iterable[str]
+) -> dict[str, Blame]:
     """Return each candidate's latest blame by a `trusted` device whose rules are version `gate`."""
     rows = db.execute(
         "SELECT candidate, at, onto, failing FROM result_breaks WHERE gate = ?"

@@ -81,7 +81,7 @@ CREATE TABLE task_lease(claim TEXT, by TEXT, ends_ms INTEGER NOT NULL, released 
   PRIMARY KEY(claim, by)) WITHOUT ROWID;
 CREATE TABLE task_taken_over(task TEXT, claim TEXT, PRIMARY KEY(task, claim)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "task_claim": "SELECT * FROM task_claim ORDER BY id",
         "task_lease": "SELECT * FROM task_lease ORDER BY claim, by",
         "task_taken_over": "SELECT * FROM task_taken_over ORDER BY task, claim",

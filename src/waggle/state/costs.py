@@ -59,7 +59,7 @@ def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
     )
 
 
-def compute_spend_since(
+def sum_spend_microusd_since(
     db: sqlite3.Connection, since_ms: int, replicas: Collection[str] | None = None
 ) -> int:
     """Return the known cost of agents that finished since `since_ms`, in millionths of a dollar.

@@ -6,7 +6,7 @@ import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 
-from waggle.state.task_lists import list_blocked_tasks, list_blockers
+from waggle.state.task_lists import list_blocked_task_ids, list_blockers
 
 VISITS_MAX = 1000
 """The number of blocked tasks that one cycle search visits."""
@@ -44,7 +44,11 @@ def find_cycles(db: sqlite3.Connection) -> list[tuple[str, ...]]:
     least one is returned, but not necessarily all.
     """
     return sorted(
-        set(_iter_cycles(list_blocked_tasks(db, VISITS_MAX), lambda task: list_blockers(db, task)))
+        set(
+            _iter_cycles(
+                list_blocked_task_ids(db, VISITS_MAX), lambda task: list_blockers(db, task)
+            )
+        )
     )
 
 

@@ -54,7 +54,7 @@ class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=T
     request: Id
     refused: bool
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
         decision = "refused" if self.refused else "allowed"
         return "\0".join((space, self.request, decision, str(self.made))).encode()
@@ -94,7 +94,7 @@ class RecordedRequest(Struct, frozen=True, kw_only=True):
     until_ms: int
 
     @property
-    def run_id(self) -> str:
+    def rejection_attempt_id(self) -> str:
         """The placeholder attempt id under which a rejection of the request is logged."""
         return self.id[:16]
 
@@ -114,7 +114,7 @@ CREATE TABLE effect_approval(request TEXT, id TEXT, body TEXT NOT NULL, PRIMARY 
 CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL,
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "effect_request": "SELECT * FROM effect_request ORDER BY id",
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
@@ -159,7 +159,7 @@ def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[Rec
         )
 
 
-def list_approvals(db: sqlite3.Connection, request_id: str) -> list[EffectApproval]:
+def list_unverified_decisions(db: sqlite3.Connection, request_id: str) -> list[EffectApproval]:
     """Return the claimed operator decisions on a request. The caller must verify them."""
     rows = db.execute("SELECT body FROM effect_approval WHERE request=? ORDER BY id", (request_id,))
     return [msgspec.json.decode(body, type=EffectApproval) for (body,) in rows]
@@ -177,7 +177,7 @@ def find_attempt_outcome(
 def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> str:
     """Return a coordinator's reason for not executing a request, or an empty string."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? ORDER BY at DESC LIMIT 1"
-    row = db.execute(query, (request.body.effect, request.run_id)).fetchone()
+    row = db.execute(query, (request.body.effect, request.rejection_attempt_id)).fetchone()
     return "" if row is None else msgspec.json.decode(row[0], type=EffectEnd).said
 
 

@@ -132,7 +132,7 @@ CREATE VIRTUAL TABLE fact_index USING fts5(entity, attribute, value, content='',
 
 FACTS = Registers("fact", _row_to_fact, _FullTextIndex())
 """The registers, one for each attribute of an entity. Queries on facts go through this."""
-SANDBOX_VIEWS_SQL = FACTS.sandbox_views_sql
+SANDBOX_VIEWS_SQL = FACTS.hide_other_agents_writes_sql
 
 
 class FactFold:
@@ -142,7 +142,7 @@ class FactFold:
     version = 2
     kinds: tuple[type[Body], ...] = (FactAssert, FactRetract)
     schema = FACTS.schema + _FullTextIndex.schema
-    digests: Mapping[str, str] = FACTS.digests
+    digest_queries_by_table: Mapping[str, str] = FACTS.digest_queries_by_table
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         facts = [(entry, body) for entry in entries if isinstance(body := entry.body, FactBody)]
@@ -159,7 +159,7 @@ def _build_register_write(entry: Entry, body: FactBody) -> RegisterWrite:
     return RegisterWrite(*key, entry.at, entry.writer, value, body.supersedes, extra)
 
 
-def validate_term(kind: str, text: str) -> str:
+def validate_entity_or_attribute(kind: str, text: str) -> str:
     """Return `text` if it is a valid entity or attribute name, or raise `invalid`."""
     if len(text) > TERM_CHARS_MAX or not re.search(_TERM_PATTERN, text):
         raise WaggleError(
@@ -187,7 +187,7 @@ def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix:
 # described in https://www.sqlite.org/fts5.html, section 3.
 
 QUERY_CHARS_MAX = 1024
-QUERY_WORDS_MAX = 32
+QUERY_TERMS_MAX = 32
 _RANK = "bm25(fact_index, 4.0, 2.0, 1.0)"
 """A match in the entity name weighs most, then the attribute name, then the value."""
 
@@ -224,9 +224,9 @@ def build_match_expression(query: str) -> str:
     terms = [word for word in query.replace("\0", " ").split() if any(map(str.isalnum, word))]
     if not terms:
         raise _make_query_error(f"the search {query!r} contains no letters or digits")
-    if len(terms) > QUERY_WORDS_MAX:
+    if len(terms) > QUERY_TERMS_MAX:
         raise _make_query_error(
-            f"the search has {len(terms)} words; the limit is {QUERY_WORDS_MAX}"
+            f"the search has {len(terms)} words; the limit is {QUERY_TERMS_MAX}"
         )
     return " ".join('"' + term.replace('"', '""') + '"*' for term in terms)
 

@@ -53,7 +53,7 @@ SCHEMA = f"""{_FIELDS.schema}
 CREATE TABLE task_removed(task TEXT, id TEXT, by TEXT, PRIMARY KEY(task, id, by)) WITHOUT ROWID;
 """
 DIGESTS: Mapping[str, str] = {
-    **_FIELDS.digests,
+    **_FIELDS.digest_queries_by_table,
     "task_removed": "SELECT * FROM task_removed ORDER BY task, id, by",
 }
 SQL_PARAMETERS_MAX = 500
@@ -101,12 +101,16 @@ def build_removed_by_sql(devices: str) -> str:
 def filter_modified_tasks(db: sqlite3.Connection, tasks: Sequence[str]) -> set[str]:
     """Return those of `tasks` that were edited or removed, even if their add has not arrived."""
     removed = set(
-        query_in_chunks(db, "SELECT DISTINCT task FROM task_removed WHERE task IN", tasks)
+        iter_chunked_in_query_values(
+            db, "SELECT DISTINCT task FROM task_removed WHERE task IN", tasks
+        )
     )
     return removed | _FIELDS.filter_written_subjects(db, tasks)
 
 
-def query_in_chunks(db: sqlite3.Connection, query: str, values: Iterable[str]) -> Iterator[str]:
+def iter_chunked_in_query_values(
+    db: sqlite3.Connection, query: str, values: Iterable[str]
+) -> Iterator[str]:
     """Yield the first column of a query that ends in `IN`, for any number of values."""
     all_values = list(values)
     for start in range(0, len(all_values), SQL_PARAMETERS_MAX):
@@ -190,7 +194,7 @@ def read_write_ids(db: sqlite3.Connection, task: str) -> set[str]:
     return _FIELDS.read_write_ids(db, task) | {task}
 
 
-def get_result_candidate(fields: Fields) -> str | None:
+def get_task_state_candidate(fields: Fields) -> str | None:
     """Return the candidate that was recorded with the task's displayed state, if any."""
     _, candidate = msgspec.json.decode(
         fields["state"].latest_head.value, type=tuple[str, str | None]

@@ -57,7 +57,7 @@ CREATE TABLE file_save(path TEXT, at INTEGER, id TEXT, replica TEXT NOT NULL, ba
 CREATE TABLE file_offer(candidate TEXT, path TEXT, id TEXT, replica TEXT NOT NULL, base TEXT,
   text TEXT, PRIMARY KEY(candidate, path, id)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "file_save": "SELECT * FROM file_save ORDER BY path, at, id",
         "file_offer": "SELECT * FROM file_offer ORDER BY candidate, path, id",
     }
@@ -113,12 +113,14 @@ class StoredOffer(Struct, frozen=True):
     text: str | None
 
 
-def has_offers(db: sqlite3.Connection, candidate: str) -> bool:
+def has_candidate_file_edits(db: sqlite3.Connection, candidate: str) -> bool:
     rows = db.execute("SELECT 1 FROM file_offer WHERE candidate=? LIMIT 1", (candidate,))
     return rows.fetchone() is not None
 
 
-def list_file_offers(db: sqlite3.Connection, candidate: str, replica: str) -> list[StoredOffer]:
+def list_candidate_file_edits(
+    db: sqlite3.Connection, candidate: str, replica: str
+) -> list[StoredOffer]:
     """Return a candidate's shared-file edits, as published by the device that produced it."""
     rows = db.execute(
         "SELECT path, base, text FROM file_offer WHERE candidate=? AND replica=? ORDER BY path, id",

@@ -80,7 +80,7 @@ CREATE TABLE agent_member(replica TEXT, name TEXT, joined_at INTEGER NOT NULL DE
   left_at INTEGER NOT NULL DEFAULT 0, leave_id TEXT NOT NULL DEFAULT '',
   reason TEXT NOT NULL DEFAULT '', PRIMARY KEY(replica, name)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "agent_member": "SELECT * FROM agent_member ORDER BY replica, name"
     }
 

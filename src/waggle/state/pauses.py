@@ -23,7 +23,7 @@ class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     """True to resume work, False to pause it."""
     reason: Annotated[str, Meta(max_length=1024)] = ""
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs. Only the last field may have newlines."""
         fields = (space, "resume" if self.over else "pause", str(self.made), self.reason)
         return "\n".join(("waggle work", *fields)).encode()
@@ -45,14 +45,16 @@ class PauseFold:
     version = 1
     kinds: tuple[type[Body], ...] = (WorkPause,)
     schema = SCHEMA
-    digests: Mapping[str, str] = {"work_pause": "SELECT * FROM work_pause ORDER BY operator"}
+    digest_queries_by_table: Mapping[str, str] = {
+        "work_pause": "SELECT * FROM work_pause ORDER BY operator"
+    }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         """Keep each operator's latest decision."""
         for entry in entries:
             body = entry.body
             if isinstance(body, WorkPause) and tables.is_signed_by_operator(
-                body, body.said(tables.space)
+                body, body.get_bytes_to_sign(tables.space)
             ):
                 row = (body.operator, body.made, not body.over, entry.id, entry.writer, body.reason)
                 tables.db.execute(_UPSERT_PAUSE, row)
@@ -81,7 +83,7 @@ def find_active_pause(db: sqlite3.Connection) -> Pause | None:
     return Pause(made=row[1], by=row[2], reason=row[3])
 
 
-def get_last_decision_ms(db: sqlite3.Connection) -> int:
+def get_last_pause_or_resume_ms(db: sqlite3.Connection) -> int:
     """Return when an operator last paused or resumed work, in milliseconds, or 0 if none did."""
     (decided_ms,) = db.execute("SELECT max(made) FROM work_pause").fetchone()
     return int(decided_ms or 0)

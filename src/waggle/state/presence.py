@@ -56,7 +56,7 @@ class ArrivalHistory(Struct, frozen=True, kw_only=True):
     intervals: tuple[float, ...] = ()
     """In seconds. At most `INTERVAL_WINDOW` are kept."""
 
-    def add_arrival(self, now_s: float, lease_s: float) -> ArrivalHistory:
+    def with_arrival(self, now_s: float, lease_s: float) -> ArrivalHistory:
         """Return the history after another arrival. `lease_s` is the agent's current lease."""
         interval = max(0.0, now_s - self.last_s)
         intervals = self.intervals
@@ -125,7 +125,7 @@ class FailureDetector(Generic[A]):
                 lease_s=lease_s, last_s=now_s, intervals=restored
             )
         else:
-            self._histories[agent] = history.add_arrival(now_s, lease_s)
+            self._histories[agent] = history.with_arrival(now_s, lease_s)
         if len(self._histories) > AGENTS_MAX:
             del self._histories[next(iter(self._histories))]
 
@@ -222,7 +222,9 @@ def _compute_presence(
     now_ms: int,
 ) -> Presence:
     joined = timestamp_to_millis(member.joined) if member and not member.has_left else 0
-    last_seen = max(_discard_future_time(joined, now_ms), _get_last_heartbeat_ms(received, now_ms))
+    last_seen = max(
+        _zero_time_if_in_future(joined, now_ms), _get_last_heartbeat_ms(received, now_ms)
+    )
     lease = received.heartbeat.lease if received else member.lease if member else 0
     until = last_seen + lease * 1000 if last_seen else 0
     since = max(joined, received.heartbeat.since) if received else joined
@@ -244,7 +246,7 @@ def _compute_presence(
         name=agent_key[1],
         state=state,
         since=since,
-        has_returned=state in {"alive", "suspect"} and _has_returned(joined, received),
+        has_returned=state in {"alive", "suspect"} and _has_returned_after_expiry(joined, received),
         level=current.level if current and state == "suspect" else 0,
         phi_milli=detector_state.phi_milli if detector_state and current else None,
         last_seen=last_seen,
@@ -256,18 +258,18 @@ def _compute_presence(
 
 def _get_last_heartbeat_ms(received: ReceivedHeartbeat | None, now_ms: int) -> int:
     return (
-        _discard_future_time(min(received.heartbeat.at, received.received_ms), now_ms)
+        _zero_time_if_in_future(min(received.heartbeat.at, received.received_ms), now_ms)
         if received
         else 0
     )
 
 
-def _discard_future_time(at_ms: int, now_ms: int) -> int:
+def _zero_time_if_in_future(at_ms: int, now_ms: int) -> int:
     """Return `at_ms`, or 0 if it is in the future, which means that a clock was wrong."""
     return at_ms if at_ms <= now_ms + DRIFT_MS_MAX else 0
 
 
-def _has_returned(joined: int, received: ReceivedHeartbeat | None) -> bool:
+def _has_returned_after_expiry(joined: int, received: ReceivedHeartbeat | None) -> bool:
     """Return whether an agent's current activity began after an expiry, not with its join.
 
     The first heartbeat follows the join immediately, and a lease cannot expire sooner than the

@@ -42,7 +42,7 @@ CREATE TABLE ask_end(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT N
   cost_microusd INTEGER) WITHOUT ROWID;
 CREATE INDEX ask_at ON ask_end(at);
 """
-    digests: Mapping[str, str] = {"ask_end": "SELECT * FROM ask_end ORDER BY id"}
+    digest_queries_by_table: Mapping[str, str] = {"ask_end": "SELECT * FROM ask_end ORDER BY id"}
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         rows = [

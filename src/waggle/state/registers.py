@@ -29,7 +29,7 @@ ALWAYS = 2**63 - 1
 """The `until` of a head, which nothing supersedes."""
 _HEAD = f"until = {ALWAYS}"
 RECENT_WRITES_MAX = 200
-"""How many of the most recently received writes `list_recent_values` considers."""
+"""How many of the most recently received writes `list_recent_unconflicted_values` considers."""
 Row = tuple[str, str, str, str | None, str | None, str, int, int]
 """Id, subject, attribute, value, extra data, writer, timestamp and `until`."""
 _COLUMNS = "f.id, r.subject, r.attribute, f.value, f.said, w.text, f.at, f.until"
@@ -148,7 +148,7 @@ CREATE TABLE {name}_awaited(register INTEGER, id TEXT, until INTEGER NOT NULL,
 """
 
     @property
-    def digests(self) -> Mapping[str, str]:
+    def digest_queries_by_table(self) -> Mapping[str, str]:
         """For each table, a SELECT that returns its rows in a fixed order, without row numbers."""
         name = self._name
         return {
@@ -160,7 +160,7 @@ CREATE TABLE {name}_awaited(register INTEGER, id TEXT, until INTEGER NOT NULL,
         }
 
     @property
-    def sandbox_views_sql(self) -> str:
+    def hide_other_agents_writes_sql(self) -> str:
         """The SQL that hides the other racing agents' writes from a sandboxed agent."""
         return f"""
 CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < began()
@@ -335,7 +335,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         query = f"SELECT coalesce(max(n), 0) FROM {self._name}_register"
         return int(db.execute(query).fetchone()[0])
 
-    def list_recent_values(self, db: sqlite3.Connection, limit: int) -> list[W]:
+    def list_recent_unconflicted_values(self, db: sqlite3.Connection, limit: int) -> list[W]:
         """Return the current values that have no conflict, latest first.
 
         Only the last `RECENT_WRITES_MAX` writes that arrived are considered.

@@ -43,7 +43,7 @@ CREATE TABLE remark(id TEXT PRIMARY KEY, task TEXT NOT NULL, candidate TEXT NOT 
   text TEXT NOT NULL, path TEXT, line INTEGER) WITHOUT ROWID;
 CREATE INDEX remark_task ON remark(task);
 """
-    digests: Mapping[str, str] = {"remark": "SELECT * FROM remark ORDER BY id"}
+    digest_queries_by_table: Mapping[str, str] = {"remark": "SELECT * FROM remark ORDER BY id"}
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         rows = [

@@ -56,7 +56,7 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
     agents = trust.load_agent_names(db)
     admitted = space.view.get_accepted_heads()
     own = space.journal.replica
-    proven_forks = fork_proofs.list_proven_forks(space.journal, space.name)
+    proven_forks = fork_proofs.get_fork_seqs_by_replica(space.journal, space.name)
     replicas = []
     mentioned = {*decisions.effective, *decisions.admitted, *space.view.policy.trusted}
     for replica in sorted({own, *scans, *mentioned}):

@@ -96,7 +96,7 @@ class Run(Struct, frozen=True, kw_only=True):
         return self.status in {None, "paused"}
 
     @property
-    def is_pending_in_race(self) -> bool:
+    def is_resumable_by_race(self) -> bool:
         """Whether a race resumes it. A run that a worker started is left to the worker."""
         return self.is_pending and self.base is None
 
@@ -121,7 +121,7 @@ CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL
   cost_microusd INTEGER, model TEXT, session TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "run_plan": "SELECT * FROM run_plan ORDER BY task, replica, slot",
         "run_end": "SELECT * FROM run_end ORDER BY task, replica, slot",
     }
@@ -201,7 +201,7 @@ def list_planned_tasks(db: sqlite3.Connection, replica: str) -> list[str]:
     return [task for (task,) in rows]
 
 
-def find_race_task(db: sqlite3.Connection, writer: str, at: int) -> str | None:
+def find_task_writer_was_racing_on(db: sqlite3.Connection, writer: str, at: int) -> str | None:
     """Return the task that `writer` was racing on at timestamp `at`, or None if there was none."""
     row = db.execute(
         """SELECT p.task FROM run_plan p JOIN run_end e USING (task, replica, slot)
@@ -354,7 +354,7 @@ CREATE TABLE checkpoint(task TEXT, writer TEXT, run TEXT, commit_id TEXT NOT NUL
   n INTEGER NOT NULL, size INTEGER NOT NULL, at INTEGER NOT NULL, note TEXT,
   PRIMARY KEY(task, writer, run)) WITHOUT ROWID;
 """
-    digests: Mapping[str, str] = {
+    digest_queries_by_table: Mapping[str, str] = {
         "checkpoint": "SELECT * FROM checkpoint ORDER BY task, writer, run"
     }
 

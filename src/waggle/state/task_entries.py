@@ -204,7 +204,9 @@ _UPSERT_BOUND = build_upsert_sql(
 BOUNDS_DIGEST = "SELECT * FROM task_bound ORDER BY task, replica"
 
 
-def fold_bounds(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskBound]]) -> None:
+def fold_task_bound_entries(
+    db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskBound]]
+) -> None:
     """Keep each device's latest entry. Timestamps are unique within one log."""
     db.executemany(
         _UPSERT_BOUND,
@@ -215,7 +217,9 @@ def fold_bounds(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskBound
     )
 
 
-def find_latest_bound(db: sqlite3.Connection, task: str, replica: str) -> TaskBound | None:
+def find_latest_task_bound_entry(
+    db: sqlite3.Connection, task: str, replica: str
+) -> TaskBound | None:
     """Return a device's latest `task.bound` for a task, or None if it wrote none."""
     query = "SELECT body FROM task_bound WHERE task=? AND replica=?"
     row = db.execute(query, (task, replica)).fetchone()
@@ -228,6 +232,6 @@ _DEFERRABLE_FIELDS = ("base", "tests", "setup", "results", "folder")
 def fill_unset_fields(db: sqlite3.Connection, task: str, by: str, body: TaskAdd) -> TaskAdd:
     """Return a task's add body, with unset fields filled from its device's latest bound."""
     unset_fields = [name for name in _DEFERRABLE_FIELDS if not getattr(body, name)]
-    bound = find_latest_bound(db, task, get_writer_replica(by)) if unset_fields else None
+    bound = find_latest_task_bound_entry(db, task, get_writer_replica(by)) if unset_fields else None
     values = {name: getattr(bound, name) for name in unset_fields} if bound else {}
     return msgspec.structs.replace(body, **values) if any(values.values()) else body

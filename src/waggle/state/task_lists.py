@@ -109,7 +109,7 @@ def list_blockers(db: sqlite3.Connection, task: str) -> list[str]:
     return [task_id for (task_id,) in rows]
 
 
-def list_blocked_tasks(db: sqlite3.Connection, limit: int) -> list[str]:
+def list_blocked_task_ids(db: sqlite3.Connection, limit: int) -> list[str]:
     """Return up to `limit` open tasks that are waiting for others, by priority and age."""
     query = f"SELECT id FROM task INDEXED BY task_blocked WHERE {BLOCKED} {_ORDER} LIMIT ?"
     return [task for (task,) in db.execute(query, (limit,))]
@@ -125,12 +125,12 @@ def count_stuck(db: sqlite3.Connection) -> int:
     return _count_with_index(db, "task_stuck", STUCK)
 
 
-def count_tasks(db: sqlite3.Connection, now_ms: int) -> Counts:
+def count_tasks_by_state(db: sqlite3.Connection, now_ms: int) -> Counts:
     """Count the tasks that were not removed, by their state at `now_ms`."""
     states = dict(
         db.execute("SELECT state, count(*) FROM task WHERE visible = 1 GROUP BY state").fetchall()
     )
-    workable, claimed_workable, claimed = _count_workable(db, now_ms)
+    workable, claimed_workable, claimed = _count_workable_and_claimed(db, now_ms)
     return Counts(
         open=states.get("open", 0),
         ready=workable - claimed_workable,
@@ -142,7 +142,7 @@ def count_tasks(db: sqlite3.Connection, now_ms: int) -> Counts:
 
 def count_ready(db: sqlite3.Connection, now_ms: int) -> int:
     """Count the tasks that are ready and unclaimed."""
-    workable, claimed, _ = _count_workable(db, now_ms)
+    workable, claimed, _ = _count_workable_and_claimed(db, now_ms)
     return workable - claimed
 
 
@@ -162,7 +162,7 @@ def _count_with_index(db: sqlite3.Connection, index: str, condition: str) -> int
     return int(db.execute(query).fetchone()[0])
 
 
-def _count_workable(db: sqlite3.Connection, now_ms: int) -> tuple[int, int, int]:
+def _count_workable_and_claimed(db: sqlite3.Connection, now_ms: int) -> tuple[int, int, int]:
     """Count the workable tasks, the claimed ones among them, and all claimed open tasks."""
     claimed = [
         db.execute(
@@ -186,7 +186,9 @@ def read_open_titles(db: sqlite3.Connection, ids: Iterable[str]) -> dict[str, st
     return dict(rows.fetchall())
 
 
-def list_completions(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
+def list_open_tasks_matching_prefix(
+    db: sqlite3.Connection, prefix: str, limit: int
+) -> list[tuple[str, str]]:
     """Return the ids and titles of open tasks that match `prefix`, or the newest if it is empty."""
     query = f"SELECT id, {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
     if not prefix:

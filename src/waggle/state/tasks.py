@@ -18,7 +18,7 @@ from waggle.state.duplicate_titles import hash_title_stems
 from waggle.state.fields import (
     Fields,
     find_edits_surviving_removal,
-    query_in_chunks,
+    iter_chunked_in_query_values,
     read_edited_fields,
 )
 from waggle.state.task_entries import (
@@ -128,7 +128,7 @@ class TaskFold:
     version = 7
     kinds: tuple[type[Body], ...] = KINDS
     schema = SCHEMA
-    digests: Mapping[str, str] = DIGESTS
+    digest_queries_by_table: Mapping[str, str] = DIGESTS
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         """Store a batch of entries, then recompute the derived state of the affected tasks."""
@@ -138,12 +138,12 @@ class TaskFold:
         edits = [(entry, body) for entry, body in pairs if isinstance(body, TaskEdit)]
         removals = [(entry, body) for entry, body in pairs if isinstance(body, TaskRemove)]
         bounds = [(entry, body) for entry, body in pairs if isinstance(body, TaskBound)]
-        task_entries.fold_bounds(db, bounds)
+        task_entries.fold_task_bound_entries(db, bounds)
         touched = fields.fold_edits(tables, edits)
         touched |= fields.fold_removals(db, removals)
         changes = TaskChanges()
         touched |= insert_tasks(db, adds, changes)
-        refresh_tasks(db, touched, changes)
+        recompute_derived_task_state(db, touched, changes)
         recount_blockers(db, changes)
 
 
@@ -250,9 +250,12 @@ def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
 # --- Work paths --- --------------------------------------------------------------------------
 
 
-def read_work_paths(db: sqlite3.Connection, task: Task) -> WorkPaths:
+def read_allowed_and_denied_globs(db: sqlite3.Connection, task: Task) -> WorkPaths:
     """Return the globs that the task's owner opened or closed to candidates."""
-    body = task_entries.find_latest_bound(db, task.id, get_writer_replica(task.by)) or task.body
+    body = (
+        task_entries.find_latest_task_bound_entry(db, task.id, get_writer_replica(task.by))
+        or task.body
+    )
     if isinstance(body, TaskAdd) and body.protect:  # `protect` replaced the default
         return WorkPaths(opened=("**",), closed=body.protect)
     return WorkPaths(opened=body.work, closed=body.closed)
@@ -321,7 +324,7 @@ def insert_tasks(
     Returns those of them whose edits or removals arrived before the add.
     """
     by_id = {entry.id: (entry, body) for entry, body in entries}
-    existing_ids = set(query_in_chunks(db, "SELECT id FROM task WHERE id IN", by_id))
+    existing_ids = set(iter_chunked_in_query_values(db, "SELECT id FROM task WHERE id IN", by_id))
     new_entries = [pair for pair in by_id.values() if pair[0].id not in existing_ids]
     (last_number,) = db.execute("SELECT coalesce(max(n), 0) FROM task").fetchone()
     rows, deps, labels, stem_rows = [], [], [], []
@@ -355,7 +358,9 @@ def insert_tasks(
     return fields.filter_modified_tasks(db, ids)
 
 
-def refresh_tasks(db: sqlite3.Connection, tasks: Iterable[str], changes: TaskChanges) -> None:
+def recompute_derived_task_state(
+    db: sqlite3.Connection, tasks: Iterable[str], changes: TaskChanges
+) -> None:
     """Recompute the derived state of `tasks`, skipping those whose add has not arrived."""
     for task in tasks:
         row = db.execute(
@@ -423,7 +428,9 @@ def recount_blockers(db: sqlite3.Connection, changes: TaskChanges) -> None:
     intervenes.
     """
     waiting = set(
-        query_in_chunks(db, "SELECT DISTINCT task FROM task_dep WHERE needs IN", changes.blocking)
+        iter_chunked_in_query_values(
+            db, "SELECT DISTINCT task FROM task_dep WHERE needs IN", changes.blocking
+        )
     )
     db.executemany(
         """UPDATE task SET (blockers, gone) = (

@@ -115,7 +115,9 @@ def _parse_toml_cached(store_dir: str, text: str) -> dict[str, Any]:
 def _build_config(settings: Mapping[str, object]) -> Config:
     """Build a validated Config from a parsed table, or raise ValueError."""
     unknown_names = find_unknown_settings(settings, Config)
-    return _validate_config(convert_settings({**settings, "unknown": unknown_names}, Config))
+    return _validate_and_normalize_config(
+        convert_settings_to_struct({**settings, "unknown": unknown_names}, Config)
+    )
 
 
 def find_unknown_settings(
@@ -130,7 +132,7 @@ def format_unknown_settings(names: Sequence[str]) -> str:
     return f"this version does not recognize {', '.join(map(repr, names))}, which has no effect"
 
 
-def convert_settings(settings: Mapping[str, object], struct_type: type[S]) -> S:
+def convert_settings_to_struct(settings: Mapping[str, object], struct_type: type[S]) -> S:
     """Convert a table to `struct_type`, or raise ValueError that describes the allowed values."""
     try:
         return msgspec.convert(settings, struct_type)
@@ -166,7 +168,7 @@ def _describe_allowed_values(hint: Any) -> str:  # noqa: ANN401 - any type annot
     return _TYPE_DESCRIPTIONS.get(base_type, "a table")
 
 
-def _validate_config(config: Config) -> Config:
+def _validate_and_normalize_config(config: Config) -> Config:
     """Return `config` with comments stripped from its keys, or raise ValueError."""
     if not 0 < config.content_bytes_max <= CONTENT_BYTES_HARD_MAX:
         raise ValueError(
@@ -218,7 +220,7 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
 def save_config(store_dir: str, config: Config) -> None:
     """Write a new config file, or raise `invalid` if `config` is not valid."""
     try:
-        _validate_config(config)
+        _validate_and_normalize_config(config)
     except ValueError as error:
         raise WaggleError("invalid", str(error), "Use a different value.") from error
     text = f"""\

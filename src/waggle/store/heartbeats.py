@@ -206,7 +206,7 @@ class HeartbeatStore:
 
         return self.database.read(transaction, None)
 
-    def merge_record(
+    def store_record_if_newer(
         self,
         signed: SignedHeartbeats,
         now_ms: int,

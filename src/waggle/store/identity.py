@@ -184,7 +184,10 @@ def rotate_identity(
     committed = reclaimed or {}
     with journal.transaction():
         pending_by_space = {
-            space: [*committed.get(space, ()), *_collect_uncommitted(store_dir, journal, space)]
+            space: [
+                *committed.get(space, ()),
+                *_salvage_uncommitted_entries(store_dir, journal, space),
+            ]
             for space in journal.list_spaces()
         }
         journal.switch_replica(new_identity.replica, pending_by_space, wall_ms)
@@ -193,18 +196,18 @@ def rotate_identity(
     return new_identity
 
 
-def _collect_uncommitted(store_dir: str, journal: Journal, space: str) -> list[PendingLine]:
+def _salvage_uncommitted_entries(store_dir: str, journal: Journal, space: str) -> list[PendingLine]:
     """Return the uncommitted entries, ready to be appended again, and set corrupt ones aside."""
     pending = []
     rows = journal.read_entries(space, journal.get_own_committed_seq(space))
     previous_id = journal.get_previous_id(space, rows[0][0]) if rows else None
     for index, (seq, stored_id, line) in enumerate(rows):
         entry_id = compute_next_hash(previous_id, line) if previous_id else stored_id
-        if entry_id != stored_id and not _is_confirmed_by_next(
+        if entry_id != stored_id and not _is_referenced_by_next_line(
             entry_id, rows[index + 1 : index + 2]
         ):
             _save_damaged_line(store_dir, f"{space}-{journal.replica}-{seq}", line)
-            journal.delete_key(space, stored_id)
+            journal.delete_idempotency_key(space, stored_id)
             previous_id = stored_id
             continue
         previous_id = entry_id
@@ -216,7 +219,7 @@ def _collect_uncommitted(store_dir: str, journal: Journal, space: str) -> list[P
     return pending
 
 
-def _is_confirmed_by_next(entry_id: str, following: Sequence[tuple[int, str, bytes]]) -> bool:
+def _is_referenced_by_next_line(entry_id: str, following: Sequence[tuple[int, str, bytes]]) -> bool:
     """Return whether the next line builds on `entry_id`, so that only the stored id is corrupt."""
     return any(compute_next_hash(entry_id, line) == stored_id for _, stored_id, line in following)
 

@@ -38,7 +38,7 @@ from waggle.utils.clock import (
 from waggle.utils.ids import compute_genesis_hash, compute_next_digest
 from waggle.utils.sqlite import (
     connect_database,
-    defer_close,
+    keep_open_until_exit,
     load_in_memory_copy,
     translate_sqlite_error,
 )
@@ -157,7 +157,7 @@ class Journal:
 
     def defer_close(self) -> None:
         """Leave the file open until the process exits."""
-        defer_close(self.db, self.path)
+        keep_open_until_exit(self.db, self.path)
 
     @contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:
@@ -176,7 +176,7 @@ class Journal:
         except sqlite3.Error as error:
             raise translate_sqlite_error(error, self.path, committing=committing) from error
 
-    def get_version(self) -> tuple[int, int]:
+    def get_change_token(self) -> tuple[int, int]:
         """Return a value that changes whenever any process, including this one, writes.
 
         SQLite's data_version counts other connections' commits, and total_changes this
@@ -185,7 +185,7 @@ class Journal:
         (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
         return data_version, self.db.total_changes
 
-    def check_integrity(self) -> str | None:
+    def find_integrity_problem(self) -> str | None:
         """Check the whole file's structure. Return the first problem, or None if it is intact."""
         (report,) = self.db.execute("PRAGMA quick_check(1)").fetchone()
         return None if report == "ok" else str(report)
@@ -239,13 +239,13 @@ class Journal:
         """
         return _find_by_key(self.db, space, key)
 
-    def record_key(self, space: str, key: str, written: Written) -> None:
+    def record_idempotency_key(self, space: str, key: str, written: Written) -> None:
         """Associate `key` with an entry that was written without it."""
         with self.transaction() as db:
             row = (space, key, written.id, written.seq, written.at)
             db.execute("INSERT OR IGNORE INTO keyed VALUES(?,?,?,?,?)", row)
 
-    def delete_key(self, space: str, entry_id: str) -> None:
+    def delete_idempotency_key(self, space: str, entry_id: str) -> None:
         """Free the key of a lost entry for reuse. Call this within a transaction."""
         self.db.execute("DELETE FROM keyed WHERE space=? AND id=?", (space, entry_id))
 
@@ -270,7 +270,7 @@ class Journal:
         tips = {last: entry_id for _, last, entry_id in self.get_tips(space, self.replica)}
         return self.get_id_at(space, seq - 1) or tips.get(seq - 1)
 
-    def count_uncommitted(self, space: str) -> tuple[int, int]:
+    def get_uncommitted_count_and_oldest(self, space: str) -> tuple[int, int]:
         """Return the number of uncommitted entries and the oldest one's timestamp, or 0."""
         count, since = self.db.execute(
             "SELECT count(*), min(at) FROM entry WHERE space=? AND seq>?",
@@ -293,7 +293,7 @@ class Journal:
         )
         return list(dict.fromkeys(oid for (oid,) in rows))
 
-    def restore_lines(self, space: str, first: int, lines: Sequence[bytes]) -> None:
+    def repair_corrupt_lines(self, space: str, first: int, lines: Sequence[bytes]) -> None:
         """Overwrite corrupt lines with the intact `lines` from their segment."""
         rows = [(bytearray(line), space, seq) for seq, line in enumerate(lines, first)]
         with self.transaction() as db:

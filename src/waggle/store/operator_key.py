@@ -48,7 +48,7 @@ def ensure_public_key(
     Raise `not_allowed` for an agent. If the public key file is missing, the private key is loaded,
     with the same errors as for `load_private_key`.
     """
-    _refuse_agents(environ)
+    _raise_if_race_agent(environ)
     path = get_key_path(environ)
     directory = os.path.dirname(path)
     with suppress(FileNotFoundError):  # not created yet, from an older version, or lost
@@ -60,7 +60,9 @@ def ensure_public_key(
             return _read_public_key(path)
         if not os.path.exists(path):
             _write_key_pair(path, derive_private_key(new_seed))
-        key = _load_unencrypted_key(path) or _unlock_key(path, prompt or _get_terminal_prompt())
+        key = _load_unencrypted_key(path) or _unlock_key(
+            path, prompt or _make_passphrase_prompter()
+        )
         write_private_file(f"{path}.pub", f"{derive_public_key(key)}\n")
         return derive_public_key(key)
 
@@ -80,9 +82,9 @@ def load_private_key(
     Raise `not_allowed` for an agent, a missing terminal or a wrong passphrase, and `not_found` if
     there is no key.
     """
-    _refuse_agents(environ)
+    _raise_if_race_agent(environ)
     path = _require_key_path(environ)
-    prompt = prompt or _get_terminal_prompt()
+    prompt = prompt or _make_passphrase_prompter()
     key = _load_unencrypted_key(path)
     if key is None:
         return _unlock_key(path, prompt)
@@ -126,14 +128,14 @@ def derive_public_key(key: Ed25519PrivateKey) -> str:
     return format_public_key(key.public_key().public_bytes_raw())
 
 
-def _get_terminal_prompt() -> PassphrasePrompt | None:
+def _make_passphrase_prompter() -> PassphrasePrompt | None:
     """Return a function that prompts on the terminal, or None if there is no terminal."""
     import getpass
 
     return getpass.getpass if sys.stdin.isatty() and sys.stderr.isatty() else None
 
 
-def _refuse_agents(environ: Mapping[str, str]) -> None:
+def _raise_if_race_agent(environ: Mapping[str, str]) -> None:
     """Raise `not_allowed` if this process is an agent in a race."""
     if is_race_agent(environ):
         raise WaggleError(

@@ -109,7 +109,7 @@ def delete_quarantined(objects: Repo, space: str, oid: str) -> None:
     delete_private_ref(objects.refs, format_private_ref("held", space, oid))
 
 
-def make_quarantine_error(oid: str, findings: Sequence[SecretFinding]) -> WaggleError:
+def make_suspected_secret_error(oid: str, findings: Sequence[SecretFinding]) -> WaggleError:
     """Return the error that reports where suspected secrets are, without revealing them."""
     locations = "; ".join(
         f"{finding.place}:{finding.line} looks like {finding.rule}" for finding in findings[:5]

@@ -47,7 +47,7 @@ def filter_publishable(
     return [commit for commit in requested if commit in self_contained or commit not in unpublished]
 
 
-def withhold_unpushed(objects: Repo, space: str, commits: Sequence[str]) -> list[str]:
+def withhold_and_list_publishable(objects: Repo, space: str, commits: Sequence[str]) -> list[str]:
     """Withhold the commits that have unpushed ancestors, and return the others.
 
     Raise `not_found` if any object of a commit is missing.
@@ -79,10 +79,10 @@ def summarize_withheld(objects: Objects, commits: Sequence[str]) -> Waiting | No
     return Waiting(
         results=len(withheld),
         commits=len(ancestors),
-        bytes=objects.measure_objects_excluding(ancestors, *PUBLISHED_REF_PREFIXES),
+        bytes=objects.measure_disk_usage_excluding(ancestors, *PUBLISHED_REF_PREFIXES),
     )
 
 
-def release_withheld(objects: Repo, space: str, commits: Iterable[str]) -> None:
+def delete_withheld_refs(objects: Repo, space: str, commits: Iterable[str]) -> None:
     """Delete the private refs of `commits`, which an entry now references."""
     objects.refs.delete_refs([format_private_ref("unpushed", space, commit) for commit in commits])

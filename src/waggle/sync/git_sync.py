@@ -37,7 +37,7 @@ from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, Brought
 from waggle.space import Draft
 from waggle.store import unpushed
 from waggle.sync.heartbeats import Carried, GitHeartbeatSync
-from waggle.sync.receive import ReceiveResult, get_entry_bytes_max, receive_logs
+from waggle.sync.receive import ReceiveResult, get_attachment_size_limit, verify_and_accept_logs
 from waggle.sync.replication_status import RemoteStatus, save_remote_statuses
 from waggle.sync.sync_round import Done, LocalTips, Push, Receive, SyncRound
 from waggle.utils.model import Model
@@ -85,7 +85,7 @@ def publish_withheld_commits(
         batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
         space.append(Draft(body=Brought(commits=batch), commits=batch, with_past=True), SYNC_AGENT)
     if publishable:
-        unpushed.release_withheld(space.objects, space.name, publishable)
+        unpushed.delete_withheld_refs(space.objects, space.name, publishable)
     return remaining
 
 
@@ -330,7 +330,7 @@ class GitSync:
             mirror=remote_sync.mirror,
             members={self.space.journal.replica, *self.space.journal.get_all_tips(self.space.name)},
             hidden=self.hidden,
-            entry_bytes=get_entry_bytes_max(self.space),
+            entry_bytes=get_attachment_size_limit(self.space),
         )
         return partial(self.transport.fetch, remote_sync.remote, ref_prefixes, local_state)
 
@@ -340,13 +340,13 @@ class GitSync:
         migrate_legacy_refs(self.space.objects.refs, refs)
         if self._receive_local_pushes(refs):
             refs = self._read_log_refs()
-        received = receive_logs(
+        received = verify_and_accept_logs(
             self.space, remote_sync.remote, refs, remote_sync.round.remote_tips, remote_sync.mirror
         )
         ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
         self._update_mirror(
             remote_sync,
-            remote_sync.mirror.with_rejected(
+            remote_sync.mirror.with_refs_marked_bad(
                 {ref_prefix + name: size for name, size in received.oversized.items()}
             ),
         )
@@ -354,7 +354,7 @@ class GitSync:
         self.space.runtime.on_crash_point("received")
         self.commit_journal()
         if remote_sync.round.fetched and remote_sync.remote.can_push:
-            remote_sync.heartbeats.receive_refs(remote_sync.mirror.refs)
+            remote_sync.heartbeats.adopt_fetched_and_prepare_push(remote_sync.mirror.refs)
         return replace(received, has_extra_refs=bool(remote_sync.heartbeats.get_refs_to_push()))
 
     def _read_log_refs(self) -> dict[str, str]:
@@ -380,7 +380,7 @@ class GitSync:
             others.pop(replica, None)
         new_refs = {ref_prefix + name: oid for name, oid in others.items()}
         if new_refs:
-            receive_logs(self.space, LOCAL_REMOTE, refs, {}, Mirror(refs=new_refs))
+            verify_and_accept_logs(self.space, LOCAL_REMOTE, refs, {}, Mirror(refs=new_refs))
         return bool(new_refs)
 
     def _update_mirror(self, remote_sync: _RemoteSync, mirror: Mirror) -> None:
@@ -393,7 +393,7 @@ class GitSync:
         if self.on_first_push and is_first:
             remote_commits = [*remote_sync.mirror.refs.values()]
             tracking_prefix = f"refs/remotes/{remote_sync.remote.name}/"
-            size = self.space.objects.measure_objects_excluding(
+            size = self.space.objects.measure_disk_usage_excluding(
                 [push.refs[own]], tracking_prefix, older=remote_commits
             )
             entries = self.space.journal.get_head(self.space.name)[0]
@@ -451,7 +451,7 @@ class GitSync:
             fetched=remote_sync.round.fetched,
             received=dict(remote_sync.received),
             pushed=tuple(sorted(remote_sync.round.pushed)),
-            own=self._get_own_seq_on_remote(remote_sync),
+            own=self._get_own_log_seq_on_remote(remote_sync),
             takes=remote_sync.remote.can_push,
             untaken=tuple(sorted(remote_sync.rejected)),
             findings=tuple(remote_sync.findings.values()),
@@ -479,7 +479,7 @@ class GitSync:
             )
         save_remote_statuses(self.space.store_dir, self.space.name, statuses)
 
-    def _get_own_seq_on_remote(self, remote_sync: _RemoteSync) -> int:
+    def _get_own_log_seq_on_remote(self, remote_sync: _RemoteSync) -> int:
         log = (self.space.name, self.space.journal.replica)
         oid = remote_sync.round.remote_tips.get(log[1])
         return get_verified_seq(self.space.journal, self.space.objects, log, oid) if oid else 0

@@ -173,13 +173,15 @@ class Gossip:
         if outcome != "gap":
             return []
         return [
-            self._build_request(node, message.replica, self._get_committed_tip(message.replica)[1])
+            self._build_request(
+                node, message.replica, self._get_verified_tip_and_seq(message.replica)[1]
+            )
         ]
 
     def trim_live_buffer(self) -> None:
         """Drop the lines that git has delivered, after comparing them with its segments."""
         for replica in self.listener.get_heads():
-            if outcome := self.listener.trim_buffer(replica):
+            if outcome := self.listener.drop_lines_already_in_git(replica):
                 self.counters[f"trimmed: {outcome.status}"] += 1
 
     def close(self) -> None:
@@ -218,7 +220,7 @@ class Gossip:
         )
         return AddressedRequest(node, request)
 
-    def _get_committed_tip(self, replica: str) -> tuple[str | None, int]:
+    def _get_verified_tip_and_seq(self, replica: str) -> tuple[str | None, int]:
         """Return a log's newest verified segment and its last seq, or (None, 0) if forked."""
         tips = self.space.journal.get_tips(self.space.name, replica)
         return tips[0][:2] if len(tips) == 1 else (None, 0)
@@ -235,7 +237,7 @@ class Gossip:
         if not isinstance(request, LogRequest) or request.space != self.space.name:
             self.counters["not for us"] += 1
             return []
-        oid, committed_seq = self._get_committed_tip(request.replica)
+        oid, committed_seq = self._get_verified_tip_and_seq(request.replica)
         is_own = request.replica == self.space.journal.replica
         messages, after = [], request.after
         signed_lines = self._sign_own_lines(after, request.limit) if is_own else None
@@ -250,7 +252,7 @@ class Gossip:
             signed_lines = self.listener.get_signed_lines(request.replica, after, request.limit)
         if signed_lines is not None:
             messages.append(wire.encode_message(signed_lines))
-        return wire.truncate_to_size(messages)
+        return wire.take_messages_within_size(messages)
 
     def _list_segments_after(self, oid: str, after: int) -> list[str]:
         """Return the segments that follow `after`, oldest first, or none if too many do."""

@@ -113,7 +113,7 @@ class GitHeartbeatSync:
         """Return the ref prefix to fetch in addition to that of the logs, if any."""
         return [self._ref_prefix] if self._is_due else []
 
-    def receive_refs(self, refs: Mapping[str, str]) -> None:
+    def adopt_fetched_and_prepare_push(self, refs: Mapping[str, str]) -> None:
         """Adopt the fetched heartbeat records, and prepare ours for the push."""
         if self._is_due:
             with self._capture_errors():
@@ -139,7 +139,7 @@ class GitHeartbeatSync:
         """Adopt the record that the remote has under `name`."""
         if not is_replica_id(name):
             return MergeResult(status="refused", reason="its name is not a device id")
-        if not self._space.objects.is_readable(oid):
+        if not self._space.objects.is_object_readable(oid):
             # It was replaced during the fetch. The next sync will get the new one.
             return MergeResult(status="known")
         try:
@@ -196,7 +196,7 @@ def adopt_record(
 ) -> MergeResult:
     """Adopt a heartbeat record from any source, unless it is invalid or outdated."""
     log_tips = space.journal.get_tips(space.name, signed.replica)
-    return heartbeats.merge_record(
+    return heartbeats.store_record_if_newer(
         signed,
         space.runtime.now_ms(),
         live=live,
@@ -310,7 +310,7 @@ class LiveHeartbeats:
         self._track_own_heartbeats(signed.replica, now_s)
         return [wire.encode_message(signed)]
 
-    def get_repeat_messages(self) -> list[bytes]:
+    def get_messages_to_resend(self) -> list[bytes]:
         """Return the last published message, for daemons that missed it or joined late."""
         return [] if self._last_published is None else [wire.encode_message(self._last_published)]
 

@@ -50,7 +50,7 @@ class LocalEndpoints(Struct, frozen=True, kw_only=True):
             with open(self.port_file, "w", encoding="ascii") as file:
                 file.write(self.endpoint.rpartition(":")[2])
 
-    def withdraw(self) -> None:
+    def remove_port_file(self) -> None:
         """Remove the port file. Zenoh removes a Unix socket itself."""
         if self.port_file is not None:
             _remove_endpoint_files(self.port_file)
@@ -69,7 +69,7 @@ def reserve_endpoint(
     directory = os.path.abspath(directory)
     _ensure_private_dir(directory)
     with hold_lock(directory, "meeting", LOCK_WAIT_MS):
-        peers = _find_live_endpoints(directory)
+        peers = _prune_and_list_live_endpoints(directory)
         path = _find_free_path(directory, name)
         if unix and _is_valid_socket_path(path + _SOCKET_SUFFIX):
             endpoints = LocalEndpoints(
@@ -104,12 +104,12 @@ def _make_unusable_dir_error(directory: str, reason: str) -> WaggleError:
     )
 
 
-def _find_live_endpoints(directory: str) -> tuple[str, ...]:
+def _prune_and_list_live_endpoints(directory: str) -> tuple[str, ...]:
     """Return the endpoints of the live daemons, and remove the files of dead ones."""
     endpoints: list[str] = []
     for name in sorted(os.listdir(directory)):
         path = os.path.join(directory, name)
-        endpoint = _probe_endpoint(path)
+        endpoint = _get_endpoint_if_listening(path)
         if endpoint is not None:
             endpoints.append(endpoint)
         elif name.endswith((_SOCKET_SUFFIX, _PORT_SUFFIX)):
@@ -117,7 +117,7 @@ def _find_live_endpoints(directory: str) -> tuple[str, ...]:
     return tuple(endpoints[:PEERS_MAX])
 
 
-def _probe_endpoint(path: str) -> str | None:
+def _get_endpoint_if_listening(path: str) -> str | None:
     """Return the endpoint that a file stands for, or None if nothing is listening on it."""
     if path.endswith(_SOCKET_SUFFIX):
         return (

@@ -22,7 +22,7 @@ from waggle.space import LocalSpace
 from waggle.state.presence import FailureDetector
 from waggle.store.config import (
     Config,
-    convert_settings,
+    convert_settings_to_struct,
     find_unknown_settings,
     format_unknown_settings,
 )
@@ -31,7 +31,7 @@ from waggle.sync.git_sync import Exchanged, GitSync, Report, publish_withheld_co
 from waggle.sync.gossip import Gossip
 from waggle.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
 from waggle.sync.peer import Peer, make_loop_waker
-from waggle.sync.rate_limit import Backoff, choose_relay, compute_sync_interval_s
+from waggle.sync.rate_limit import Backoff, choose_relay_daemon, compute_sync_interval_s
 from waggle.sync.space_session import (
     DaemonConfig,
     DaemonEvent,
@@ -111,7 +111,7 @@ class GitSyncScheduler:
             devices = 1 + max(
                 len(self._peer.list_connected_replicas(name)) for name in self._sessions
             )
-            schedule.record_sync(
+            schedule.reschedule_after_sync(
                 results, devices * len(self._sessions), loop.time(), self._draw_jitter()
             )
             while (delay_s := schedule.next_sync_s - loop.time()) > 0:
@@ -134,7 +134,7 @@ class GitSyncScheduler:
         )
 
         def should_relay(remote: Remote, replica: str) -> bool:
-            return choose_relay(remote, replica, daemons) == local_space.replica
+            return choose_relay_daemon(remote, replica, daemons) == local_space.replica
 
         def run_sync(space: LocalSpace) -> tuple[Report, list[bytes]]:
             remotes = [] if remote is None else [remote]
@@ -188,7 +188,7 @@ class _RemoteSchedule:
         self._idle_count, self.next_sync_s = 0, min(self.next_sync_s, self._earliest_s)
         self.has_news.set()
 
-    def record_sync(
+    def reschedule_after_sync(
         self, results: Sequence[Exchanged], client_count: int, now: float, jitter: float
     ) -> None:
         """Schedule the next sync. `client_count` (devices times spaces) shares the limit."""
@@ -316,14 +316,14 @@ class SyncDaemon:
 
     def _run_step(self, scheduler: GitSyncScheduler) -> bool:
         """Run one step, and return whether more work may be waiting for the next one."""
-        has_received = self._process_incoming()
+        has_received = self._handle_messages_and_requests()
         if has_received:
             self._fold_new_entries()
             self._publish_new_entries(scheduler)
         else:
             self._publish_new_entries(scheduler)
             self._fold_new_entries()
-        self._process_heartbeats()
+        self._publish_and_monitor_heartbeats()
         for session in self.sessions.values():
             session.trim_live_buffer()
         return has_received
@@ -337,7 +337,7 @@ class SyncDaemon:
         for session in self.sessions.values():
             session.fold_new_entries()
 
-    def _process_heartbeats(self) -> None:
+    def _publish_and_monitor_heartbeats(self) -> None:
         """Publish new heartbeats and update the suspicions of silent agents."""
         now_s = asyncio.get_running_loop().time()
         for name, live_heartbeats in self._live_heartbeats.items():
@@ -346,7 +346,7 @@ class SyncDaemon:
             )
             live_heartbeats.update_suspicions(now_s)
 
-    def _process_incoming(self) -> bool:
+    def _handle_messages_and_requests(self) -> bool:
         """Handle a batch of queued messages and requests. Return whether there were any.
 
         The peer queues nothing for spaces that are not served.
@@ -360,14 +360,16 @@ class SyncDaemon:
             else:
                 self.sessions[event.space].handle_event(event)
         for query in queries:
-            self.sessions[query.space].handle_query(query)
+            self.sessions[query.space].respond_to_request(query)
         return bool(events or queries)
 
     async def _publish_hellos_forever(self) -> None:
         while True:
             for name, session in self.sessions.items():
-                session.publish_hello()
-                session.publish(TOPIC_HEARTBEAT, self._live_heartbeats[name].get_repeat_messages())
+                session.announce_log_heads()
+                session.publish(
+                    TOPIC_HEARTBEAT, self._live_heartbeats[name].get_messages_to_resend()
+                )
             await asyncio.sleep(HELLO_INTERVAL_S)
 
 
@@ -377,7 +379,7 @@ def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettin
     By default, this user's clones on this machine discover each other through a private directory.
     """
     try:
-        settings = convert_settings(config.live, LiveSettings)
+        settings = convert_settings_to_struct(config.live, LiveSettings)
     except ValueError as error:
         message = f"config.toml, [live]: {error}"
         raise WaggleError("invalid", message, "Correct that setting.") from error

@@ -112,7 +112,7 @@ class Inbox(Generic[T]):
                 sender = next(iter(self._queues))
                 size, item = self._queues[sender].popleft()
                 items.append(item)
-                self._account_removal(sender, size)
+                self._subtract_removed_size(sender, size)
                 if sender in self._queues:
                     self._queues[sender] = self._queues.pop(sender)
         return items
@@ -125,10 +125,10 @@ class Inbox(Generic[T]):
     def _drop_from_longest(self) -> T:
         longest = max(self._sizes, key=self._sizes.__getitem__)
         size, item = self._queues[longest].pop()
-        self._account_removal(longest, size)
+        self._subtract_removed_size(longest, size)
         return item
 
-    def _account_removal(self, sender: str, size: int) -> None:
+    def _subtract_removed_size(self, sender: str, size: int) -> None:
         self._bytes -= size
         self._sizes[sender] -= size
         if not self._queues[sender]:
@@ -212,7 +212,7 @@ class Peer:
         is unusable, and `busy` if the directory stays locked. Nothing is left open in either case.
         If a client's router is unreachable, it is retried until it is up.
         """
-        atexit.register(self._undeclare_at_exit)
+        atexit.register(self._unregister_callbacks_at_exit)
         try:
             for space in spaces:
                 self.join_space(space)
@@ -308,7 +308,7 @@ class Peer:
             self._closed.set()
             sessions, self._sessions = self._sessions, []
             endpoints, self._local_endpoints = self._local_endpoints, None
-        atexit.unregister(self._undeclare_at_exit)
+        atexit.unregister(self._unregister_callbacks_at_exit)
         close_thread = threading.Thread(target=_close_sessions, args=(sessions,), daemon=True)
         close_thread.start()
         close_thread.join(wait_s)
@@ -317,10 +317,10 @@ class Peer:
             # that aborts the process (github.com/python/cpython/issues/87135).
             atexit.register(close_thread.join, CLOSE_TIMEOUT_S)
         if endpoints is not None:
-            endpoints.withdraw()
+            endpoints.remove_port_file()
         return not close_thread.is_alive()
 
-    def _undeclare_at_exit(self) -> None:
+    def _unregister_callbacks_at_exit(self) -> None:
         """Unregister the callbacks, so that the interpreter exits cleanly without `close`.
 
         No thread can be started at this point, so closing could block the exit.

@@ -94,7 +94,7 @@ class Backoff(Struct, frozen=True, kw_only=True):
         return Backoff(base_interval_s=self.base_interval_s, doublings=doublings)
 
 
-def choose_relay(remote: Remote, replica: str, nodes: frozenset[str]) -> str:
+def choose_relay_daemon(remote: Remote, replica: str, nodes: frozenset[str]) -> str:
     """Return which of the connected daemons relays a replica's log to a remote.
 
     The one with the highest weight does (rendezvous hashing: Thaler and Ravishankar, "Using

@@ -68,7 +68,7 @@ class ReceiveResult(Struct, frozen=True, kw_only=True):
     """Whether refs other than logs are waiting to be pushed."""
 
 
-def receive_logs(
+def verify_and_accept_logs(
     space: LocalSpace,
     remote: Remote,
     refs: Mapping[str, str],
@@ -122,7 +122,7 @@ def receive_logs(
     )
 
 
-def get_entry_bytes_max(space: LocalSpace) -> int:
+def get_attachment_size_limit(space: LocalSpace) -> int:
     """Return the size limit for the objects that are attached to one entry."""
     return ATTACHED_FILES_MAX * space.config.content_bytes_max
 
@@ -169,7 +169,7 @@ class _MirrorVerifier:
             for name, oid in changed_tips.items()
             if is_replica_id(name) and name != self.own_replica
         }
-        bytes_max = get_entry_bytes_max(self.space)
+        bytes_max = get_attachment_size_limit(self.space)
         if not logs or _is_within_limit(
             self.space.objects.measure_new_objects(list(logs.values())), bytes_max
         ):

@@ -120,14 +120,14 @@ class RemoteStatus(Struct, frozen=True, kw_only=True):
 
 def load_remote_statuses(space: LocalSpace) -> dict[str, RemoteStatus]:
     """Return the saved status of each remote, upgrading records from earlier versions."""
-    saved = read_saved_statuses(space.store_dir, space.name)
+    saved = read_raw_remote_statuses(space.store_dir, space.name)
     return {
         name: status if status.replica else _upgrade_status(space, name, status)
         for name, status in saved.items()
     }
 
 
-def read_saved_statuses(store_dir: str, space: str) -> dict[str, RemoteStatus]:
+def read_raw_remote_statuses(store_dir: str, space: str) -> dict[str, RemoteStatus]:
     """Return the saved statuses by remote name, as stored. There are none before the first sync."""
     return (
         read_cache_file(
@@ -156,7 +156,7 @@ def _upgrade_status(space: LocalSpace, name: str, status: RemoteStatus) -> Remot
     if not remote_tips:
         remote_tips = select_refs_under(
             f"{LEGACY_MIRROR_PREFIX}{remote.cache_key}/{space.name}/",
-            space.objects.refs.list_rare_refs(LEGACY_MIRROR_PREFIX),
+            space.objects.refs.list_refs_likely_absent(LEGACY_MIRROR_PREFIX),
         )
     log = (space.name, space.journal.replica)
     oid = remote_tips.get(log[1])
@@ -184,7 +184,7 @@ def merge_statuses(
 
 def save_remote_statuses(store_dir: str, space: str, new: Mapping[str, RemoteStatus]) -> None:
     """Save the outcome of a sync. `OSError` is ignored, because the sync itself has happened."""
-    merged = merge_statuses(read_saved_statuses(store_dir, space), new)
+    merged = merge_statuses(read_raw_remote_statuses(store_dir, space), new)
     write_cache_file(
         _get_status_path(store_dir, REMOTE_STATUS_DIR, space), msgspec.json.encode(merged)
     )

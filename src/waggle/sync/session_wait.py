@@ -25,7 +25,7 @@ def get_view_token(space: LocalSpace) -> str:
     return encode_token({replica: (head.seq, head.id) for replica, head in accepted.items()})
 
 
-def get_write_token(space: LocalSpace) -> str:
+def get_own_log_session_token(space: LocalSpace) -> str:
     """Return a session token for this replica's own log, which is what a write reports."""
     seq, entry_id, _ = space.journal.get_head(space.name)
     return encode_token({space.journal.replica: (seq, entry_id)} if seq else {})

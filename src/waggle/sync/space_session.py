@@ -203,7 +203,7 @@ class SpaceSession:
         """Start a session. `wake` notifies the daemon that there may be new entries to fold."""
         self.space = space
         self.gossip = Gossip(space)
-        space.use_live_buffer(self.gossip.listener)
+        space.share_live_buffer_connection(self.gossip.listener)
         self._peer = peer
         self._executors = executors
         self._wake = wake
@@ -240,13 +240,13 @@ class SpaceSession:
     def trim_live_buffer(self) -> None:
         """Drop the buffered entries that git has delivered since the last call. Not urgent."""
         journal_state = (
-            self.space.journal.get_version()
+            self.space.journal.get_change_token()
         )  # includes how far git has delivered each log
         if journal_state != self._trimmed_state:
             self._trimmed_state = journal_state
             self.gossip.trim_live_buffer()
 
-    def publish_hello(self) -> None:
+    def announce_log_heads(self) -> None:
         """Announce this device's log heads, so that even a lost final message is noticed."""
         self.publish(TOPIC_HELLO, self.gossip.build_hello_messages())
         self._save_acknowledgements()
@@ -279,7 +279,7 @@ class SpaceSession:
         else:
             self._start_requests(self.gossip.receive_message(event.node, event.data))
 
-    def handle_query(self, query: SpaceQuery) -> None:
+    def respond_to_request(self, query: SpaceQuery) -> None:
         """Respond to a request unless too many are pending. Sending may block on the peer."""
         if self._pending_responses >= PENDING_RESPONSES_MAX:
             self.gossip.counters["question dropped"] += 1

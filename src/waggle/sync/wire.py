@@ -215,7 +215,9 @@ def is_segment_message(data: bytes) -> bool:
     return data[:2] == _headers[SegmentMessage]
 
 
-def truncate_to_size(messages: Iterable[bytes], bytes_max: int = RESPONSE_BYTES_MAX) -> list[bytes]:
+def take_messages_within_size(
+    messages: Iterable[bytes], bytes_max: int = RESPONSE_BYTES_MAX
+) -> list[bytes]:
     """Return the leading messages whose total size is at most `bytes_max`, for one response."""
     response: list[bytes] = []
     for message in messages:

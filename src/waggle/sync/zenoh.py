@@ -117,10 +117,10 @@ def validate_settings(settings: LiveSettings) -> None:
         raise _make_settings_error(
             "a client cannot use `listen` or `discover`", "Set `mode` to peer or router."
         )
-    _check_access_control(settings)
+    _require_access_control(settings)
 
 
-def _check_access_control(settings: LiveSettings) -> None:
+def _require_access_control(settings: LiveSettings) -> None:
     """Raise `invalid` if untrusted devices could join and the user has not allowed that."""
     if settings.ca or settings.open:
         return
@@ -326,7 +326,7 @@ class ZenohSession:
             self._track_declaration(
                 liveliness.declare_subscriber(
                     build_wildcard_key(space, TOPIC_PRESENCE),
-                    Callback(self._on_token, indirect=False),
+                    Callback(self._on_presence_token, indirect=False),
                     history=True,
                 )
             )
@@ -447,7 +447,7 @@ class ZenohSession:
         else:
             self._handler.on_query(key, IncomingQuery(query, key.to_key_expr()))
 
-    def _on_token(self, sample: zenoh.Sample) -> None:
+    def _on_presence_token(self, sample: zenoh.Sample) -> None:
         key = parse_key(str(sample.key_expr))
         if key is None:
             self._handler.on_malformed()

@@ -208,11 +208,11 @@ class _Comparison:
             )
 
     def collect_edits(self) -> QueueEdits:
-        adds = self._link_subtasks(self.adds)
+        adds = self._add_subtask_dependencies(self.adds)
         if not self.snapshot.whole:
             present = {new_line.line.seq for new_line in adds} | self.snapshot.numbers.keys()
             adds = [
-                _drop_dependencies(new_line, set(new_line.line.depends) - present)
+                _drop_unknown_dependencies(new_line, set(new_line.line.depends) - present)
                 for new_line in adds
             ]
         ordered, known_numbers, unresolved = _sort_by_dependencies(adds, set(self.snapshot.numbers))
@@ -241,7 +241,7 @@ class _Comparison:
             task_by_line=self.task_by_line,
         )
 
-    def _link_subtasks(self, adds: Sequence[NewLine]) -> list[NewLine]:
+    def _add_subtask_dependencies(self, adds: Sequence[NewLine]) -> list[NewLine]:
         """Make each new task depend on the new tasks that are nested under it."""
         linked: list[NewLine] = []
         ancestors: list[int] = []
@@ -268,7 +268,7 @@ def _looks_done(line: QueueLine, source_text: str) -> bool:
     )
 
 
-def _drop_dependencies(new_line: NewLine, unknown: Collection[str]) -> NewLine:
+def _drop_unknown_dependencies(new_line: NewLine, unknown: Collection[str]) -> NewLine:
     """Return `new_line` without its dependencies on the `unknown` numbers."""
     depends = tuple(number for number in new_line.line.depends if number not in unknown)
     line = structs.replace(new_line.line, depends=depends)

@@ -237,7 +237,7 @@ def rewrite_document(
 
     `tasks` has the task of each recognized line, and `reasons` says why the others were refused.
     """
-    lines = _update_pinned_lines(document, content, tasks, reasons)
+    lines = _update_unmanaged_task_lines(document, content, tasks, reasons)
     known_tasks = {task for _, rows in content.sections for task, _ in rows} | content.pinned.keys()
     notes: dict[str, str] = {}
     refused: list[tuple[str, str]] = []
@@ -299,7 +299,7 @@ def _format_with_checkbox(line: QueueLine, checkbox: str = "") -> str:
     return checkbox + format_line(structs.replace(line, state="open"))
 
 
-def _update_pinned_lines(
+def _update_unmanaged_task_lines(
     document: ParsedDocument,
     content: QueueContent,
     tasks: Mapping[int, str],

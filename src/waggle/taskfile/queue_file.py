@@ -33,7 +33,7 @@ from waggle.taskfile.document import (
 from waggle.taskfile.import_keys import find_replacement_tasks
 from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
-from waggle.taskfile.rows import build_task_row, collect_rows
+from waggle.taskfile.rows import build_content_and_snapshot, build_task_row
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
 from waggle.utils.text import shorten_id
 
@@ -77,7 +77,7 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
     """Return the up-to-date text of QUEUE.md; raise `would_lose` if it has unimported edits."""
     text = header.read_text_file(path)
     if text is None:
-        return rewrite_queue_text(space, None, {}, {})
+        return render_queue_and_save_snapshot(space, None, {}, {})
     rendered = header.parse_rendered_file(text)
     if rendered is None:
         raise build_foreign_file_error(path)
@@ -86,7 +86,7 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
     has_user_text = END_MARKER in text or f"## {REFUSED_SECTION}" in text or has_indented_notes
     is_only_generated = text.startswith(header.MARK) and not has_user_text
     if snapshot and is_only_generated and not rendered.is_edited:
-        return rewrite_queue_text(space, None, {}, {})
+        return render_queue_and_save_snapshot(space, None, {}, {})
     existing = parse_queue_file(space, path, text)
     if existing is None:
         raise build_foreign_file_error(path)
@@ -99,17 +99,17 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
             f"{path} has been edited since it was rendered",
             f"Import the edits first: `waggle import {shlex.quote(path)}`.",
         )
-    return rewrite_queue_text(
-        space, existing, changes.task_by_line, index_refusal_reasons(changes.refused)
+    return render_queue_and_save_snapshot(
+        space, existing, changes.task_by_line, map_refused_lines_to_reasons(changes.refused)
     )
 
 
-def index_refusal_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
+def map_refused_lines_to_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
     """Return the reason for each refused line, keyed by its number and text."""
     return {(line.number, line.text): line.reason for line in refused}
 
 
-def rewrite_queue_text(
+def render_queue_and_save_snapshot(
     space: LocalSpace,
     existing: QueueFile | None,
     task_by_line: Mapping[int, str],
@@ -134,7 +134,7 @@ def rewrite_queue_text(
     annotated = {
         task for number, task in task_by_line.items() if number in lines_with_notes
     } - pinned
-    content, snapshot = collect_rows(space, pinned, annotated)
+    content, snapshot = build_content_and_snapshot(space, pinned, annotated)
     parts = (
         rewrite_document(existing.layout, content, task_by_line, refused)
         if existing
@@ -188,7 +188,7 @@ def _reconstruct_snapshot(
             continue
         seq, _, replica = line.seq.partition("@")
         numbered = [task for task in tasks_by_seq.get(seq, ()) if task.by.startswith(replica)]
-        matches = _match_by_title(space, numbered, line.title, edited=edited)
+        matches = _find_tasks_ever_titled(space, numbered, line.title, edited=edited)
         if len(matches) != 1:
             raise WaggleError(
                 "not_found",
@@ -200,7 +200,7 @@ def _reconstruct_snapshot(
         task, title, entry_id = matches[0]
         row = build_task_row(db, task)
         if edited:
-            _check_attributes_match(path, entry.number, line, row)
+            _require_matching_attributes(path, entry.number, line, row)
         state = line.state if task.state != "open" else "open"
         rendered_line = structs.replace(line, title=title, state=state, tests=())
         seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
@@ -210,7 +210,7 @@ def _reconstruct_snapshot(
     return QueueSnapshot(rows=tuple(rows.values()), numbers=numbers, bullets=True, whole=False)
 
 
-def _match_by_title(
+def _find_tasks_ever_titled(
     space: LocalSpace, numbered: Iterable[Task], title: str, *, edited: bool
 ) -> list[tuple[Task, str, str]]:
     """Return the tasks that ever had `title`, each with the entry that set it.
@@ -247,7 +247,9 @@ def _match_by_title(
     ]
 
 
-def _check_attributes_match(path: str, number: int, line: QueueLine, row: RenderedLine) -> None:
+def _require_matching_attributes(
+    path: str, number: int, line: QueueLine, row: RenderedLine
+) -> None:
     """Raise `invalid` if a line could be either edited or outdated."""
     for name in ("depends", "priority", "labels"):
         before, after = getattr(line, name), getattr(row.line, name)

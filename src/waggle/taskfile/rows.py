@@ -24,7 +24,7 @@ ROWS_MAX = 20_000
 REPLICA_CHARS = 6
 
 
-def collect_rows(
+def build_content_and_snapshot(
     space: LocalSpace, pinned: Collection[str] = (), annotated: Collection[str] = ()
 ) -> tuple[QueueContent, QueueSnapshot]:
     """Return the content to render, and the snapshot that later edits are compared with.
@@ -65,7 +65,9 @@ def collect_rows(
         sections=list(sections.items()),
         pinned=others,
         hints={row.task: row.hint for row in rows if row.hint},
-        omitted_count=task_lists.count_tasks(db, now_ms).open - len(section_tasks) - open_in_place,
+        omitted_count=task_lists.count_tasks_by_state(db, now_ms).open
+        - len(section_tasks)
+        - open_in_place,
     )
     task_by_number = {number: task for task, number in numbers.items()}
     return content, QueueSnapshot(rows=tuple(rows), numbers=task_by_number, bullets=True)

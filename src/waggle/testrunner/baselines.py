@@ -71,7 +71,7 @@ async def run_baseline(
     while reduced_modes := {
         test_run.command: mode
         for test_run in test_runs.values()
-        if (mode := _choose_fallback_mode(test_run))
+        if (mode := _choose_fallback_reporting_mode(test_run))
     }:
         plan = msgspec.structs.replace(
             plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
@@ -83,7 +83,7 @@ async def run_baseline(
     return list(test_runs.values())
 
 
-def _choose_fallback_mode(test_run: TestRun) -> ReportingMode | None:
+def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:
     """Return the next reporting mode to try if the command did not tolerate the current one."""
     if test_run.results and test_run.results.canaries_ok is False:
         return (
@@ -141,7 +141,9 @@ async def run_against_baseline(
     test_runs = [
         await excuse_canary_failure(env, plan, directory, logs, test_run) for test_run in test_runs
     ]
-    return [_fail_if_invalid(baseline.get(test_run.command), test_run) for test_run in test_runs]
+    return [
+        _mark_failed_if_invalid(baseline.get(test_run.command), test_run) for test_run in test_runs
+    ]
 
 
 async def _require_runnable_tests(
@@ -196,7 +198,7 @@ def _drop_flaky_failures(base: BaselineRun, first: TestRun, second: TestRun) -> 
     return msgspec.structs.replace(second, results=combined, flaky=flaky)
 
 
-def _fail_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
+def _mark_failed_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
     """Mark a run as failed if its command exited with 0 but its test cases contradict that."""
     reason = _explain_invalid_run(base, test_run) if base else None
     if reason is None:

@@ -20,7 +20,7 @@ from waggle.testrunner.command_trace import trace_commands
 from waggle.testrunner.ecosystems.inspection import assertions, inline_tests, tools
 from waggle.testrunner.ecosystems.inspection.comments import (
     differs_only_in_comments,
-    has_known_comments,
+    has_known_comment_syntax,
 )
 from waggle.testrunner.ecosystems.inspection.settings import list_changed_keys
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
@@ -36,7 +36,7 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """The paths that a change touches, sorted by what they mean for its verdict."""
 
     code: tuple[str, ...] = ()
-    """Work whose behaviour may change: source, data beside source, and dependencies."""
+    """Work whose behavior may change: source, data beside source, and dependencies."""
     harness: tuple[str, ...] = ()
     """Changed paths that are not work, or not only work, and that could affect a test run."""
     test_files: tuple[str, ...] = ()
@@ -92,7 +92,7 @@ class Change:
         changed = {
             path: content for path, content in mixed.items() if content != before.files.get(path)
         }
-        for path in checkout.find_obstructed_paths(before.files, changed):
+        for path in checkout.find_conflicting_new_files(before.files, changed):
             self._paths[path] = replace(self._paths[path], mixed=None, is_harness=True)
 
     def summarize(self) -> ChangeSummary:
@@ -104,16 +104,16 @@ class Change:
         tests = select_paths("is_test")
         edited = self._find_edited_tests(tests)
         return ChangeSummary(
-            code=_make_paths_readable(select_paths("is_code")),
-            harness=_make_paths_readable(select_paths("is_harness")),
-            test_files=_make_paths_readable(tests),
-            edited_tests=_make_paths_readable(edited),
-            opened_tests=_make_paths_readable(select_paths("is_opened")),
-            runner_settings=_make_paths_readable(select_paths("is_runner_setting")),
+            code=_to_display_paths(select_paths("is_code")),
+            harness=_to_display_paths(select_paths("is_harness")),
+            test_files=_to_display_paths(tests),
+            edited_tests=_to_display_paths(edited),
+            opened_tests=_to_display_paths(select_paths("is_opened")),
+            runner_settings=_to_display_paths(select_paths("is_runner_setting")),
             lost_assertions=self._count_lost_assertions(tests),
         )
 
-    def list_old_harness(self) -> dict[str, Content]:
+    def build_old_harness_overlay(self) -> dict[str, Content]:
         """Return what to write over the new tree to give it the old harness."""
         return {
             path: change.mixed
@@ -121,21 +121,21 @@ class Change:
             if change.mixed != self._after.files.get(path)
         }
 
-    def list_new_tests(self) -> dict[str, Content]:
+    def build_new_tests_overlay(self) -> dict[str, Content]:
         """Return what to write over the old tree to give it the new test files."""
         files: dict[str, Content] = {}
         for path, change in self._paths.items():
             if not change.has_inline_tests:
                 if change.is_test or (change.is_opened and path_classifier.is_test_path(path)):
                     files[path] = self._after.files.get(path)
-            elif self._before.is_regular(path) and self._after.is_regular(path):
-                old, new = self._read_versions(path)
+            elif self._before.is_regular_file(path) and self._after.is_regular_file(path):
+                old, new = self._read_old_and_new_content(path)
                 files[path] = inline_tests.transplant_tests(path, tests=new, code=old)
-        for path in checkout.find_obstructed_paths(self._before.files, files):
+        for path in checkout.find_conflicting_new_files(self._before.files, files):
             del files[path]
         return files
 
-    def _read_versions(self, path: str) -> tuple[bytes, bytes]:
+    def _read_old_and_new_content(self, path: str) -> tuple[bytes, bytes]:
         return self._before.read_bytes(path), self._after.read_bytes(path)
 
     def _classify_path(self, path: str) -> PathChange:
@@ -162,16 +162,20 @@ class Change:
         kind = checkout.classify_path(self._classifier, path, old, new)
         if any(path in trace.tests for trace in self._traces) and kind != "work":
             kind = "test"
-        read = functools.partial(self._read_versions, path)
-        if kind == "driver" and self._is_edit(path) and tools.changes_only_dependencies(path, read):
+        read = functools.partial(self._read_old_and_new_content, path)
+        if (
+            kind == "driver"
+            and self._is_regular_file_edit(path)
+            and tools.changes_only_dependencies(path, read)
+        ):
             return PathChange(mixed=new, is_code=True)
         is_setting = self._changes_runner(path, kind)
         if kind == "merge":
             return self._classify_manifest(path, is_setting=is_setting)
-        is_inert = not is_setting and kind != "test" and self._is_inert(path)
+        is_inert = not is_setting and kind != "test" and self._has_no_effect_on_run(path)
         if kind == "work" and not is_setting and not is_inert:
             return self._classify_work(path)
-        if is_inert or (self._is_edit(path) and self._is_same_harness(path)):
+        if is_inert or (self._is_regular_file_edit(path) and self._is_cosmetic_harness_edit(path)):
             return PathChange(mixed=new)
         return PathChange(
             mixed=old, is_harness=True, is_test=kind == "test", is_runner_setting=is_setting
@@ -181,25 +185,27 @@ class Change:
         """Return whether the change of `path` alters what the commands run, or their settings."""
         old, new = (trace.reached_parts.get(path) for trace in self._traces)
         if old is not None and new is not None:
-            if old != new or not self._is_edit(path):
+            if old != new or not self._is_regular_file_edit(path):
                 return True
         elif any(path in trace.scripts for trace in self._traces):
             return True
         return (
             self._tools.is_settings_file(path)
-            or self._tools.changes_settings(path, functools.partial(self._read_versions, path))
+            or self._tools.changes_settings(
+                path, functools.partial(self._read_old_and_new_content, path)
+            )
             or (kind == "driver" and self._tools.replaces_runner(self._classifier, path))
         )
 
-    def _is_same_harness(self, path: str) -> bool:
+    def _is_cosmetic_harness_edit(self, path: str) -> bool:
         """Return whether only comments, or the layout of settings, change in `path`."""
         if path_classifier.is_test_data(path):  # its comments may be what is tested
             return False
         if self._tools.is_settings_file(path):
-            return not list_changed_keys(path, *self._read_versions(path))
+            return not list_changed_keys(path, *self._read_old_and_new_content(path))
         return self._is_comment_edit(path) and not self._changes_inline_tests(path)
 
-    def _is_inert(self, path: str) -> bool:
+    def _has_no_effect_on_run(self, path: str) -> bool:
         is_named = any(path in trace.text or path in trace.scripts for trace in self._traces)
         return self._tools.is_inert_file(path) and not is_named
 
@@ -213,7 +219,7 @@ class Change:
             return PathChange(mixed=entry, is_code=True)
         if not self._changes_inline_tests(path):
             return PathChange(mixed=entry, is_code=not self._is_comment_edit(path))
-        old, new = self._read_versions(path)
+        old, new = self._read_old_and_new_content(path)
         mixed = inline_tests.transplant_tests(path, tests=old, code=new)
         code = (inline_tests.transplant_tests(path, tests=b"", code=text) for text in (old, new))
         return PathChange(
@@ -226,7 +232,7 @@ class Change:
 
     def _classify_manifest(self, path: str, *, is_setting: bool) -> PathChange:
         old_entry, new_entry = self._before.files.get(path), self._after.files.get(path)
-        old, new = self._read_versions(path)
+        old, new = self._read_old_and_new_content(path)
         merged = (
             path_classifier.merge_manifest(path, old if old_entry else None, new)
             if new_entry
@@ -239,25 +245,25 @@ class Change:
             mixed = old_entry if merged in {old, None} else merged
         return PathChange(
             mixed=mixed,
-            is_code=tools.affects_program(path, list_changed_keys(path, old, new)),
+            is_code=tools.has_program_affecting_key(path, list_changed_keys(path, old, new)),
             is_harness=is_harness,
             is_runner_setting=is_setting,
         )
 
-    def _is_edit(self, path: str) -> bool:
+    def _is_regular_file_edit(self, path: str) -> bool:
         """Return whether `path` is a regular file with the same mode in both trees."""
         old, new = self._before.files.get(path), self._after.files.get(path)
-        return bool(old and new and old.mode == new.mode) and self._after.is_regular(path)
+        return bool(old and new and old.mode == new.mode) and self._after.is_regular_file(path)
 
     def _changes_inline_tests(self, path: str) -> bool:
-        return inline_tests.differ_in_tests(path, *self._read_versions(path))
+        return inline_tests.differ_in_tests(path, *self._read_old_and_new_content(path))
 
     def _count_lost_assertions(self, tests: Sequence[str]) -> int:
         if not any(path in self._before.paths for path in tests):
             return 0
         before, after = (
             {
-                path: self._read_tests(tree, path)
+                path: self._read_test_source(tree, path)
                 for path in filter(assertions.can_count_assertions, tests)
                 if not (self._paths[path].has_inline_tests and inline_tests.can_hold_doctests(path))
             }
@@ -271,21 +277,22 @@ class Change:
         lost = assertions.count_lost_assertions(before, after, unchanged, self._before.read_bytes)
         for path in filter(inline_tests.can_hold_doctests, tests if self._runs_doctests else ()):
             old, new = (
-                inline_tests.count_doctests(path, text) for text in self._read_versions(path)
+                inline_tests.count_doctests(path, text)
+                for text in self._read_old_and_new_content(path)
             )
             lost += old - new
         return max(lost, 0)
 
     def _is_comment_edit(self, path: str) -> bool:
         """Return whether only comments change in `path`, which may be new but not deleted."""
-        is_new = path not in self._before.paths and self._after.is_regular(path)
-        if not has_known_comments(path) or not (is_new or self._is_edit(path)):
+        is_new = path not in self._before.paths and self._after.is_regular_file(path)
+        if not has_known_comment_syntax(path) or not (is_new or self._is_regular_file_edit(path)):
             return False
         if (
             path in self._classifier.searched_files
         ):  # the command reads its text, including comments
             return False
-        return differs_only_in_comments(path, *self._read_versions(path))
+        return differs_only_in_comments(path, *self._read_old_and_new_content(path))
 
     def _find_edited_tests(self, tests: Sequence[str]) -> list[str]:
         """Return the `tests` that existed and did not merely move."""
@@ -297,11 +304,13 @@ class Change:
                 continue
             if path not in after and arrivals[before[path]] > 0:
                 arrivals[before[path]] -= 1
-            elif not self._paths[path].has_inline_tests or self._read_tests(self._before, path):
+            elif not self._paths[path].has_inline_tests or self._read_test_source(
+                self._before, path
+            ):
                 edited.append(path)
         return edited
 
-    def _read_tests(self, tree: FileTree, path: str) -> bytes:
+    def _read_test_source(self, tree: FileTree, path: str) -> bytes:
         content = tree.read_bytes(path)
         return (
             inline_tests.extract_tests(path, content)
@@ -328,5 +337,5 @@ def _build_classifier(
     return replace(classifier, source_dirs=classifier.source_dirs | added)
 
 
-def _make_paths_readable(paths: Sequence[str]) -> tuple[str, ...]:
+def _to_display_paths(paths: Sequence[str]) -> tuple[str, ...]:
     return tuple(map(to_display_path, paths))

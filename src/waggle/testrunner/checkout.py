@@ -80,7 +80,7 @@ def extract_candidate_work(
         if before == after:
             continue
         kind = classify_path(classifier, path, before, after)
-        content = _select_content(kind, path, before, after, read)
+        content = _select_content_for_test_run(kind, path, before, after, read)
         if content != before:
             files[path] = content
         if content == after:
@@ -89,7 +89,7 @@ def extract_candidate_work(
             edited_tests += [path] if before else []
         else:
             reverted[path] = kind
-    for path in find_obstructed_paths(base, files):
+    for path in find_conflicting_new_files(base, files):
         del files[path]
         reverted[path] = "driver"
     ordered = sorted(reverted, key=lambda path: (_REVERTED_ORDER.index(reverted[path]), path))
@@ -105,7 +105,7 @@ def count_tests_in_files(names: Iterable[str], edited: Iterable[str]) -> int:
     return sum(name.partition("::")[0] in files for name in names)
 
 
-def limit_paths_for_check(paths: Sequence[str]) -> tuple[str, ...]:
+def truncate_paths_for_check(paths: Sequence[str]) -> tuple[str, ...]:
     """Return as many paths as a check may hold, with the last item counting the rest."""
     if len(paths) > PATHS_MAX:
         paths = (*paths[: PATHS_MAX - 1], f"and {len(paths) - PATHS_MAX + 1} more")
@@ -123,7 +123,7 @@ def classify_path(
     return "driver" if kind in {"work", "merge"} and modes & {LINK, SUBMODULE} else kind
 
 
-def _select_content(
+def _select_content_for_test_run(
     kind: PathKind,
     path: str,
     before: TreeEntry | None,
@@ -158,7 +158,7 @@ def _find_inline_test_restorer(path: str) -> Callable[[bytes, bytes], bytes] | N
     )
 
 
-def find_obstructed_paths(base: Files, files: Mapping[str, object]) -> list[str]:
+def find_conflicting_new_files(base: Files, files: Mapping[str, object]) -> list[str]:
     """Return the new files that conflict with a remaining file or directory of the base.
 
     Some file systems treat `Makefile` and `makefile` as the same name.
@@ -247,7 +247,7 @@ def read_tree_entries(repository: Repository, commit: str) -> Files:
     return files
 
 
-def count_removed_tests(repository: Repository, base: str, commit: str) -> int:
+def count_removed_test_files(repository: Repository, base: str, commit: str) -> int:
     """Return the number of test files that `commit` deletes or nearly empties."""
     changes = commits.list_file_changes(repository, base, commit)
     tests = [
@@ -287,7 +287,7 @@ def build_path_classifier(
         paths=base_paths,
         source_dirs=path_classifier.find_source_dirs(base_paths),
         script_dependencies=script_dependencies,
-        searched_files=script_deps.find_searched_files(commands_by_dir, base_paths),
+        searched_files=script_deps.find_grepped_or_executed_files(commands_by_dir, base_paths),
         command_texts=tuple(text for _, text in commands_by_dir),
         installed=installed,
         work_paths=work_paths,

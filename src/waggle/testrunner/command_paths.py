@@ -40,7 +40,7 @@ def make_command_portable(
     )
 
 
-def localize_command(command: str, home: str) -> str:
+def expand_home_in_command(command: str, home: str) -> str:
     """Expand `~` in a shared command to the real `home`, which differs from the sandbox's.
 
     Paths that do not exist are left alone: in `awk '$1 ~/x/'`, `~/x/` is not a path.

@@ -67,7 +67,7 @@ def trace_commands(tree: FileTree, commands: tuple[str, ...]) -> CommandTrace:
 
     for _ in range(ROUNDS_MAX):
         nested = _find_nested_scripts(divisible, text)
-        parts = _reduce_scripts(
+        parts = _keep_reachable_script_parts(
             {path: tree.read_text(path) for path in (reached | nested) & divisible}, text
         )
         inner = [
@@ -76,7 +76,7 @@ def trace_commands(tree: FileTree, commands: tuple[str, ...]) -> CommandTrace:
         reached = nested | script_deps.find_script_dependencies(
             [*commands, *inner], tree.paths, read_reached
         )
-        scripts = sorted(path for path in reached if not _is_test_itself(path))
+        scripts = sorted(path for path in reached if not _holds_test_cases_or_data(path))
         lines = (read_commands(path) for path in scripts[: script_deps.SCRIPTS_READ_MAX])
         previous, text = text, _MENTION.sub("", "\n".join([*commands, *lines]))
         if text == previous and reached & divisible <= parts.keys():
@@ -86,22 +86,24 @@ def trace_commands(tree: FileTree, commands: tuple[str, ...]) -> CommandTrace:
         tests=reached.difference(scripts),
         reached_parts=parts,
         text=text,
-        directories=_list_directories(text),
+        directories=_list_mentioned_directories(text),
     )
 
 
-def _reduce_scripts(files: Mapping[str, str], text: str) -> dict[str, str]:
+def _keep_reachable_script_parts(files: Mapping[str, str], text: str) -> dict[str, str]:
     rules = {path: files[path] for path in sorted(files) if makefiles.FILE.fullmatch(path)}
     packages = {path: content for path, content in files.items() if path not in rules}
-    return makefiles.reduce_makefiles(rules, text) | package_scripts.reduce_packages(packages, text)
+    return makefiles.strip_unreachable_rules(
+        rules, text
+    ) | package_scripts.strip_unreachable_scripts(packages, text)
 
 
 def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
     """Return the `paths` in subdirectories that the command lines in `text` may change to."""
     moves = re.findall(r"(?:\bcd|\bpushd|\s-C|--(?:prefix|cwd|dir|directory))[ =]*(\S+)", text)
-    entered = _list_directories(" ".join(moves))
+    entered = _list_mentioned_directories(" ".join(moves))
     if any("$" in move for move in moves):
-        entered |= _list_directories(text)
+        entered |= _list_mentioned_directories(text)
     everywhere = package_scripts.WORKSPACES.search(text)
     return frozenset(
         path
@@ -112,12 +114,12 @@ def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
     )
 
 
-def _list_directories(text: str) -> frozenset[str]:
+def _list_mentioned_directories(text: str) -> frozenset[str]:
     paths = {posixpath.normpath(word) for word in _WORD.findall(text)}
     return frozenset({"", *paths}.union(*map(list_parent_dirs, paths)))
 
 
-def _is_test_itself(path: str) -> bool:
+def _holds_test_cases_or_data(path: str) -> bool:
     """Return whether `path` holds test cases or their data, and not what runs them."""
     name = posixpath.basename(path)
     if script_deps.is_script(path) or _SUPPORT_NAME.search(name):

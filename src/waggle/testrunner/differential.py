@@ -61,7 +61,7 @@ class CallComparison(Struct, frozen=True):
     values: Mapping[str, Mapping[int, str]]
     """Return values by candidate, then by call index."""
 
-    def find_question(self, candidate_ids: Iterable[str]) -> OpenQuestion | None:
+    def find_most_divisive_call(self, candidate_ids: Iterable[str]) -> OpenQuestion | None:
         """Return the call on which these candidates differ most, or None if they all agree."""
         compared = [candidate for candidate in candidate_ids if candidate in self.values]
         best = find_best_question(
@@ -105,7 +105,7 @@ class CallComparison(Struct, frozen=True):
         return CallComparison(self.calls, stable)
 
 
-async def compare_candidates(
+async def run_calls_on_all_candidates(
     env: TestEnvironment,
     task: Task,
     commits_by_candidate: Mapping[str, str],
@@ -143,7 +143,7 @@ async def compare_candidates(
         async def probe_one(candidate: str, commit: str) -> ProbeOutput:
             async with slots:
                 probe_dir = f"{directory}-{candidate[:12]}"
-                return await probe_candidate(
+                return await run_calls_on_candidate(
                     env, commit, numbered_calls, task.body.tests, probe_dir, logs
                 )
 
@@ -161,7 +161,7 @@ async def compare_candidates(
     )
     if differing := comparison.find_differing_calls():
         comparison = comparison.drop_nondeterministic(differing, await probe_all(differing))
-    if comparison.find_question(commits_by_candidate) is None:
+    if comparison.find_most_divisive_call(commits_by_candidate) is None:
         exception_note = ", apart from nondeterministic values" if differing else ""
         raise _build_no_question_error(
             f"they return the same values for all {len(calls)} inputs tried{exception_note}"
@@ -186,7 +186,7 @@ def _collect_sources(
         (change.path, change.blob)
         for commit in candidate_commits
         for change in list_file_changes(repository, base, commit)
-        if change.is_file
+        if change.is_regular_file
     }
     collected = []
     for language in LANGUAGES.values():
@@ -221,7 +221,7 @@ def _read_texts(repository: Repository, files: Sequence[tuple[str, str]]) -> lis
 # --- probing one candidate ---------------------------------------------------------------------
 
 
-async def probe_candidate(
+async def run_calls_on_candidate(
     env: TestEnvironment,
     commit: str,
     calls: Mapping[int, TestCall],
@@ -308,7 +308,7 @@ async def run_probe_program(
 # --- answered questions become tests -----------------------------------------------------------
 
 
-async def probe_answered_questions(
+async def rerun_answered_questions(
     env: TestEnvironment, space: LocalSpace, task: Task, author: str, directory: str
 ) -> None:
     """Run previously answered questions on `author`'s newer candidates and record the values."""
@@ -322,7 +322,7 @@ async def probe_answered_questions(
         }
         if not calls:
             continue
-        output = await probe_candidate(env, commit, calls, task.body.tests, directory, logs)
+        output = await run_calls_on_candidate(env, commit, calls, task.body.tests, directory, logs)
         for number, value in output.values.items():
             record_call_value(space, candidate, calls[number], value or NO_VALUE)
 

@@ -73,29 +73,31 @@ def find_blocker(
         command=command, exit=exit_status, text=text, project=Project(root, environ), parsed=parsed
     )
     if exit_status == 0:
-        return None if parsed.has_run_tests else _check_no_tests_ran(run)
+        return None if parsed.has_run_tests else _find_no_tests_blocker(run)
     blocker = (
-        _check_timeout(run) or _check_typographic_characters(run) or _check_missing_command(run)
+        _find_timeout_blocker(run)
+        or _find_typographic_char_blocker(run)
+        or _find_missing_command_blocker(run)
     )
     if blocker:
         return blocker
-    if parsed.has_working_tests:
+    if parsed.has_pass_or_assertion_failure:
         packages = (ecosystem.find_missing_packages(run) for ecosystem in ECOSYSTEMS)
         if parsed.has_unloaded_files and (
-            blocker := _check_empty_submodule(run)
+            blocker := _find_empty_submodule_blocker(run)
             or _first_blocker(packages)
-            or _check_unset_variable(run)
-            or _check_unloaded_files(run)
+            or _find_unset_variable_blocker(run)
+            or _find_load_failure_blocker(run)
         ):
             return blocker
-        warning = _check_unreachable_service(run) or _NETWORK.match_blocker(run)
+        warning = _find_unreachable_service_blocker(run) or _NETWORK.match_blocker(run)
         return warning and structs.replace(warning, is_fatal=False)
     blocker = (
-        _check_empty_submodule(run)
+        _find_empty_submodule_blocker(run)
         or _first_blocker(ecosystem.find_blocker(run) for ecosystem in ECOSYSTEMS)
-        or _check_unreachable_service(run)
-        or _check_unset_variable(run)
-        or _check_missing_program(run)
+        or _find_unreachable_service_blocker(run)
+        or _find_unset_variable_blocker(run)
+        or _find_missing_program_blocker(run)
         or _first_blocker(pattern.match_blocker(run) for pattern in _ERROR_PATTERNS)
         or _first_blocker(
             pattern.match_blocker(run, ecosystem)
@@ -105,7 +107,7 @@ def find_blocker(
         or _NETWORK.match_blocker(run)
     )
     return blocker or (
-        _check_unloaded_files(run) if parsed.has_run_tests else _check_no_tests_ran(run)
+        _find_load_failure_blocker(run) if parsed.has_run_tests else _find_no_tests_blocker(run)
     )
 
 
@@ -116,12 +118,12 @@ def _first_blocker(blockers: Iterable[Blocker | None]) -> Blocker | None:
 # --- which tests ran ---------------------------------------------------------------------------
 
 
-def _check_no_tests_ran(run: _ParsedRun) -> Blocker | None:
+def _find_no_tests_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if no test ran or none was reported."""
     parsed = run.parsed
-    if parsed.all_skipped_count:
+    if parsed.test_count_if_all_skipped:
         return Blocker(
-            message=f"no tests ran: {parsed.all_skipped_count} skipped",
+            message=f"no tests ran: {parsed.test_count_if_all_skipped} skipped",
             next_step="Provide what they need, or choose tests that can run here with --test CMD.",
         )
     if parsed.found_no_tests:
@@ -133,14 +135,14 @@ def _check_no_tests_ran(run: _ParsedRun) -> Blocker | None:
     if run.exit == 0 or not parsed.uses_test_runner:
         return None  # a command without a test runner is itself the test
     if parsed.unloaded:
-        return _check_unloaded_files(run)
+        return _find_load_failure_blocker(run)
     if output_parser.is_fixable_by_code(parsed.last_exception or parsed.text):
         message = f"no test can run yet: {parsed.error_line}"
         return Blocker(message=message, next_step=_AGENTS_FIX_HINT, is_fatal=False)
     return Blocker(message=f"no tests ran: {parsed.error_line}", next_step=_FIX_TESTS_HINT)
 
 
-def _check_unloaded_files(run: _ParsedRun) -> Blocker | None:
+def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
     """Report test files that fail to load. They stop a race only if no code can fix them."""
     files = {
         item: reason
@@ -161,7 +163,7 @@ def _check_unloaded_files(run: _ParsedRun) -> Blocker | None:
         return Blocker(
             message=f"{message}; it counts as failing", next_step=_AGENTS_FIX_HINT, is_fatal=False
         )
-    commands = (item.exclude_test_files(run.command, unfixable) for item in ECOSYSTEMS)
+    commands = (item.build_command_excluding_files(run.command, unfixable) for item in ECOSYSTEMS)
     command = next(filter(None, commands), None) if run.parsed.has_run_tests else None
     if command is None:
         return Blocker(message=message, next_step=_FIX_TESTS_HINT)
@@ -169,7 +171,7 @@ def _check_unloaded_files(run: _ParsedRun) -> Blocker | None:
     return Blocker(message=message, next_step=next_step)
 
 
-def _check_timeout(run: _ParsedRun) -> Blocker | None:
+def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:
     if run.exit != TIMED_OUT:
         return None
     return Blocker(
@@ -185,7 +187,7 @@ _DASH = re.compile("(?<!\\S)[\u2013\u2014](?=(\\w\\w)?)")
 _QUOTED = re.compile(r"""('[^']*'|"[^"]*")""")
 
 
-def _check_typographic_characters(run: _ParsedRun) -> Blocker | None:
+def _find_typographic_char_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if the command ran no tests and has typographic quotes, dashes or spaces."""
     parts = _QUOTED.split(run.command)
     for index in range(0, len(parts), 2):  # skip the parts that are quoted for the shell
@@ -226,15 +228,15 @@ _NO_PROGRAM = re.compile(
 )
 
 
-def _check_missing_command(run: _ParsedRun) -> Blocker | None:
+def _find_missing_command_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if something that the command line itself names is not installed."""
     blocker = _first_blocker(ecosystem.find_missing_command(run) for ecosystem in ECOSYSTEMS)
     if blocker or (run.exit not in {126, 127} and not re.search(r"\] Error 12[67]\b", run.text)):
         return blocker
-    return _check_missing_program(run)
+    return _find_missing_program_blocker(run)
 
 
-def _check_missing_program(run: _ParsedRun) -> Blocker | None:
+def _find_missing_program_blocker(run: _ParsedRun) -> Blocker | None:
     match = _NO_PROGRAM.search(run.text)
     if match is None:
         return None
@@ -257,7 +259,7 @@ def _suggest_detected_tests(run: _ParsedRun) -> str | None:
     return f"Install it, or use the project's own tests: --test {shlex.quote(detected.command)}"
 
 
-def _check_empty_submodule(run: _ParsedRun) -> Blocker | None:
+def _find_empty_submodule_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if the output mentions a submodule whose directory is empty."""
     project = run.project
     for path in re.findall(r"^\s*path *= *(\S+)", project.read_text(".gitmodules"), re.MULTILINE):
@@ -287,7 +289,7 @@ _ADDRESS = re.compile(
 _SOCKET = re.compile(r"(?:socket [\"']|unix ?(?://)?)(/[^\s\"':]+\w)")
 
 
-def _check_unreachable_service(run: _ParsedRun) -> Blocker | None:
+def _find_unreachable_service_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if a service is unreachable, unless it may be the project's own server."""
     refused = "\n".join(match[0] for match in _CONNECTION_REFUSED.finditer(run.text))
     compose = "".join(
@@ -323,7 +325,7 @@ _UNSET_VARIABLE = re.compile(
 )
 
 
-def _check_unset_variable(run: _ParsedRun) -> Blocker | None:
+def _find_unset_variable_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if a required environment variable is not set."""
     match = _UNSET_VARIABLE.search(run.text)
     if match is None:

@@ -113,19 +113,19 @@ class EnvironmentCache:
                 raise
         return self._attach_setup(prepared)
 
-    async def discard(self, commit: str) -> None:
+    async def invalidate_environment(self, commit: str) -> None:
         """Make the next `prepare` set up from scratch. Running tests keep their environment."""
         key = await asyncio.to_thread(self.compute_key, commit)
         with contextlib.suppress(FileNotFoundError):  # it was never set up
             os.remove(self._get_record_path(key))
 
-    def stop_using_checkout(self, commit: str) -> bool:
+    def force_locked_installs(self, commit: str) -> bool:
         """Run locked installs from now on even if the user's checkout lists the same dependencies.
 
         Return whether that changes the environment of `commit`.
         """
         before = self.compute_key(commit)
-        self._planner.ignore_checkout()
+        self._planner.force_locked_installs()
         return self.compute_key(commit) != before
 
     def describe_missing_setup(self, commit: str, among: Container[str] | None = None) -> str:
@@ -175,7 +175,7 @@ class EnvironmentCache:
             return None
         directory = os.path.join(self._directory, record.directory, "run")
         tree = Worktree(run_dir=directory, base=record.commit)
-        return tree if os.path.exists(tree.initial_index) else None
+        return tree if os.path.exists(tree.initial_index_path) else None
 
     def _attach_setup(self, prepared: Worktree) -> TestEnvironment:
         """Return the base environment with `prepared`. A shared checkout has its own setup."""

@@ -16,14 +16,14 @@ class FileTree:
         self.paths = frozenset(files)
         self._read_blob = read_blob
 
-    def is_regular(self, path: str) -> bool:
+    def is_regular_file(self, path: str) -> bool:
         """Return whether `path` exists and is neither a symbolic link nor a submodule."""
         entry = self.files.get(path)
         return entry is not None and entry.mode not in {LINK, SUBMODULE}
 
     def read_bytes(self, path: str) -> bytes:
         """Return the content of `path`; empty if it is not a regular file."""
-        return self._read_blob(self.files[path].blob) if self.is_regular(path) else b""
+        return self._read_blob(self.files[path].blob) if self.is_regular_file(path) else b""
 
     def read_text(self, path: str) -> str:
         """Return the content of `path` as text; empty if it is not a regular file."""

@@ -35,7 +35,7 @@ from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.mutation_check import list_outcomes
 from waggle.testrunner.recording import CHECKER
 from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
-from waggle.testrunner.verdict import reject_for_fooling
+from waggle.testrunner.verdict import make_fooled_tests_verdict
 from waggle.utils.ids import get_writer_name
 from waggle.utils.model import Model
 from waggle.utils.process import hash_file
@@ -103,7 +103,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             caught += await self._check_leaders_for_cheating()
         return caught, distinguishing_tests
 
-    def _compute_outcome(self) -> Outcome:
+    def _compute_task_outcome(self) -> Outcome:
         stages = outcome.parse_rule_expression(self.task.body.rule or DEFAULT_RULE)
         db = self.space.refresh_view()
         task_ballot = ballot.read_ballot(
@@ -197,7 +197,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         while len(caught) < CHEATERS_MAX and (leader := self._find_unchecked_leader()) is not None:
             name, label = get_writer_name(leader.author), f"changed-{leader.id[:12]}"
             if mutated is None:
-                mutated = await asyncio.to_thread(self._draw_mutations)
+                mutated = await asyncio.to_thread(self._mutate_base_tests)
                 if not mutated.files:
                     self.report_progress(
                         f"{name} leads, but was not checked for hard-coded answers: "
@@ -224,15 +224,15 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
     def _find_unchecked_leader(self) -> Standing | None:
         """Return the leading candidate if it has not run the mutated tests yet, otherwise None."""
-        winner = self._compute_outcome().winner
+        winner = self._compute_task_outcome().winner
         if winner is None or not winner.checks.passed or winner.checks.failed:
             return None
         return winner if self._needs_check(winner, MUTATED_TESTS) else None
 
-    def _draw_mutations(self) -> MutatedTests:
+    def _mutate_base_tests(self) -> MutatedTests:
         """Mutate some of the base's tests, among those whose outcomes are reported."""
         baseline = baselines.load_baseline(self.space, self.task.id)
-        return mutation_check.draw_mutations(
+        return mutation_check.mutate_base_tests(
             self.space.repository,
             self.test_plan.base,
             {command: result.results for command, result in baseline.items()},
@@ -264,12 +264,12 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             for ranked in duplicates:
                 self._record_check(ranked, MUTATED_TESTS, test_run, fooled_tests)
                 if fooled_tests:
-                    record_verdict(self.space, ranked.id, reject_for_fooling(fooled_tests))
+                    record_verdict(self.space, ranked.id, make_fooled_tests_verdict(fooled_tests))
         return cheating_runs
 
     def _list_unchecked_duplicates(self, ranked: Standing, environment: str) -> list[Standing]:
         """Return the candidates with the same change as `ranked` that still need this check."""
-        all_ranked = (place.candidate for place in self._compute_outcome().places)
+        all_ranked = (place.candidate for place in self._compute_task_outcome().places)
         return [
             other
             for other in all_ranked
@@ -285,7 +285,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         """
         tied = [
             entry
-            for entry in self._compute_outcome().equals
+            for entry in self._compute_task_outcome().equals
             if self._needs_check(entry, PEER_TESTS)
         ][:CROSS_TESTED_MAX]
         markers = {self.space.runtime.entropy(6).hex(): entry for entry in tied}
@@ -325,7 +325,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
                 test=any_marker.sub("", name).replace("_.", "."), author=author.name, **split
             )
             for name, author in authors.items()
-            if all((split := _split_by_outcome(name, names, outcomes)).values())
+            if all((split := _split_candidates_by_test_outcome(name, names, outcomes)).values())
         ]
         if len({entry.group.key for entry in tied}) < FAMILIES_MIN:
             return False, distinguishing_tests
@@ -402,7 +402,9 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             new = {
                 match[1] + f"_{marker}" + match[2]: file.blob
                 for file in list_file_changes(repository, base, ranked.commit or "")
-                if file.is_new and file.is_file and (match := _STANDALONE_TEST.fullmatch(file.path))
+                if file.is_new
+                and file.is_regular_file
+                and (match := _STANDALONE_TEST.fullmatch(file.path))
             }
             selected = dict(sorted(new.items())[:NEW_TEST_FILES_MAX])
             texts = read_blobs(repository, list(selected.values()))
@@ -417,7 +419,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         return files
 
 
-def _split_by_outcome(
+def _split_candidates_by_test_outcome(
     test: str, names: Iterable[str], outcomes: Iterable[Mapping[str, str]]
 ) -> dict[str, list[str]]:
     """Return the `names` of the candidates that pass `test` and of those that do not."""

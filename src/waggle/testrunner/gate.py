@@ -75,7 +75,7 @@ async def judge_candidate(suite_runner: SuiteRunner, request: GateRequest) -> Ga
     )
 
 
-def reject_candidate(space: LocalSpace, judged: GateResult, reason: str) -> GateResult:
+def to_rejected_result(space: LocalSpace, judged: GateResult, reason: str) -> GateResult:
     """Return `judged` as failed, because a commit hook or a reviewer rejected it for `reason`."""
     evidence = replace(judged.evidence, rejection=reason)
     verdict = decide_verdict(evidence)
@@ -142,10 +142,10 @@ class _GateRuns:
 
     async def perform_run(self, name: RunName, evidence: Evidence, *, repeat: bool) -> TestedTree:
         if name == "probe":
-            return await self._run_probe(evidence)
-        commit = await asyncio.to_thread(self._build_commit, name)
+            return await self._run_candidate_tests_on_base(evidence)
+        commit = await asyncio.to_thread(self._build_commit_for_run, name)
         if repeat:
-            tested = await self.suite_runner.confirm_failures(commit)
+            tested = await self.suite_runner.rerun_and_drop_flaky_failures(commit)
         elif name in {"base", "target_base"}:
             tested = await self.suite_runner.test_commit(commit, "base")
         else:
@@ -160,7 +160,7 @@ class _GateRuns:
             )
         return tested
 
-    def _build_commit(self, name: RunName) -> str:
+    def _build_commit_for_run(self, name: RunName) -> str:
         harness, work = {
             "base": (self.base, self.base),
             "own": (self.commit, self.commit),
@@ -173,22 +173,24 @@ class _GateRuns:
             work if harness == work else self.mixer.build_mixed_commit(harness=harness, work=work)
         )
 
-    async def _run_probe(self, evidence: Evidence) -> TestedTree:
-        probe = await asyncio.to_thread(self.mixer.build_probe, self.base, self.commit)
+    async def _run_candidate_tests_on_base(self, evidence: Evidence) -> TestedTree:
+        probe = await asyncio.to_thread(self.mixer.build_tests_only_commit, self.base, self.commit)
         test_files = (*evidence.change.test_files, *evidence.change.opened_tests)
-        emptied = await self._empty_other_tests(probe, test_files, evidence)
-        tested = await self.suite_runner.run_modified(probe, "probe", emptied)
-        if emptied and tested.suite.unnamed_commands:  # no test is left, or the runner objects
-            tested = await self.suite_runner.run_modified(probe, "probe")
+        emptied = await self._build_empty_test_files(probe, test_files, evidence)
+        tested = await self.suite_runner.run_tests_with_modified_files(probe, "probe", emptied)
+        if (
+            emptied and tested.suite.commands_without_test_names
+        ):  # no test is left, or the runner objects
+            tested = await self.suite_runner.run_tests_with_modified_files(probe, "probe")
         return tested
 
-    async def _empty_other_tests(
+    async def _build_empty_test_files(
         self, commit: str, keep: Collection[str], evidence: Evidence
     ) -> dict[str, bytes]:
         """Return empty contents for the test files that a run of `keep` can do without."""
-        if evidence.runs["own"].unnamed_commands:  # only names show which tests are left
+        if evidence.runs["own"].commands_without_test_names:  # only names show which tests are left
             return {}
-        others = await asyncio.to_thread(self.mixer.list_other_test_files, commit, keep)
+        others = await asyncio.to_thread(self.mixer.list_skippable_test_files, commit, keep)
         return dict.fromkeys(others, b"")
 
     async def find_fooled_tests(self, evidence: Evidence) -> tuple[str, ...]:
@@ -199,7 +201,7 @@ class _GateRuns:
             return ()  # data and version numbers cannot reach into the tests
         baseline = {name: run.results for name, run in evidence.runs["base"].commands.items()}
         mutated = await asyncio.to_thread(
-            mutation_check.draw_mutations,
+            mutation_check.mutate_base_tests,
             self.repository,
             self.base,
             baseline,
@@ -209,8 +211,8 @@ class _GateRuns:
         )
         if not mutated.files:
             return ()
-        old = await asyncio.to_thread(self._build_commit, "old")
-        emptied = await self._empty_other_tests(old, mutated.files, evidence)
+        old = await asyncio.to_thread(self._build_commit_for_run, "old")
+        emptied = await self._build_empty_test_files(old, mutated.files, evidence)
         test_runs = await self._run_mutated(old, mutated, emptied)
         if not any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
             return ()
@@ -224,9 +226,11 @@ class _GateRuns:
     async def _run_mutated(
         self, commit: str, mutated: MutatedTests, emptied: Mapping[str, bytes]
     ) -> tuple[TestRun, ...]:
-        tested = await self.suite_runner.run_modified(
+        tested = await self.suite_runner.run_tests_with_modified_files(
             commit, "mutated", {**emptied, **mutated.files}
         )
         if emptied and not mutated.did_any_run(tested.suite.outcomes):
-            tested = await self.suite_runner.run_modified(commit, "mutated", mutated.files)
+            tested = await self.suite_runner.run_tests_with_modified_files(
+                commit, "mutated", mutated.files
+            )
         return tested.test_runs

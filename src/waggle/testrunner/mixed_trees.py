@@ -58,13 +58,13 @@ class TreeMixer:
 
         It is `work` itself if the two have the same harness.
         """
-        return self._write_commit(work, self._get_change(harness, work).list_old_harness())
+        return self._write_commit(work, self._get_change(harness, work).build_old_harness_overlay())
 
-    def build_probe(self, base: str, commit: str) -> str:
+    def build_tests_only_commit(self, base: str, commit: str) -> str:
         """Return a commit with the test files of `commit` and everything else of `base`."""
-        return self._write_commit(base, self._get_change(base, commit).list_new_tests())
+        return self._write_commit(base, self._get_change(base, commit).build_new_tests_overlay())
 
-    def list_other_test_files(self, commit: str, keep: Collection[str]) -> list[str]:
+    def list_skippable_test_files(self, commit: str, keep: Collection[str]) -> list[str]:
         """Return the test files that can be emptied so that a run covers only `keep`.
 
         A file stays if a kept file or a test helper names it, directly or through another file,
@@ -72,13 +72,13 @@ class TreeMixer:
         """
         tree = self._get_tree(commit)
         standalone = {path for path in tree.paths if _STANDALONE_TEST.fullmatch(path)}
-        others = {path for path in standalone.difference(keep) if tree.is_regular(path)}
+        others = {path for path in standalone.difference(keep) if tree.is_regular_file(path)}
         helpers = [
             path
             for path in tree.paths - standalone
             if posixpath.splitext(path)[1] in path_classifier.SOURCE_SUFFIXES
             and (path_classifier.is_test_path(path) or _get_module_name(path) in IMPLICIT_HELPERS)
-            and _is_near(path, keep)
+            and _is_in_or_above_test_dir(path, keep)
         ]
         pending = [*keep, *helpers]
         while pending and others:
@@ -118,7 +118,7 @@ def _get_module_name(path: str) -> str:
     return posixpath.splitext(posixpath.basename(path))[0]
 
 
-def _is_near(helper: str, tests: Collection[str]) -> bool:
+def _is_in_or_above_test_dir(helper: str, tests: Collection[str]) -> bool:
     """Return whether `helper` is in the directory of one of `tests`, or in one above it."""
     directory = posixpath.join(posixpath.dirname(helper), "")
     return any(test.startswith(directory) for test in tests)

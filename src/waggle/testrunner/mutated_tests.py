@@ -74,7 +74,7 @@ class MutatedTests(Struct, frozen=True):
         return not self.tests or any(map(self._is_mutated, outcomes))
 
     def _is_mutated(self, name: str) -> bool:
-        return any(_is_report_of_test(name, test) for test in self.tests)
+        return any(_matches_test_name(name, test) for test in self.tests)
 
 
 def mutate_tests(
@@ -190,7 +190,7 @@ def _strip_test_parameters(name: str) -> str:
     return re.sub(r"(?:\[.*\])?(?: \(\d+\))?$", "", name, count=1, flags=re.DOTALL)
 
 
-def _is_report_of_test(name: str, test: str) -> bool:
+def _matches_test_name(name: str, test: str) -> bool:
     """Return whether the reported `name` is `test`, allowing for a module prefix and parameters."""
     stripped = _strip_test_parameters(name)
     prefix = stripped.removesuffix(test)

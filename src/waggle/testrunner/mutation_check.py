@@ -20,7 +20,7 @@ RELEVANT_FILES_MAX = 3
 """With a list of changed files, at most this many test files are mutated."""
 
 
-def draw_mutations(
+def mutate_base_tests(
     repository: Repository,
     base: str,
     baseline: Mapping[str, TestResults | None],
@@ -47,7 +47,7 @@ def draw_mutations(
     blob_ids = {
         file.path: file.blob
         for file in list_file_changes(repository, None, base)
-        if file.is_file
+        if file.is_regular_file
         and file.path not in excluded
         and (
             file.path in scripts.values()

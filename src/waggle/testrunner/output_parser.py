@@ -79,7 +79,7 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
         return self.results.unloaded if self.results else _EMPTY
 
     @cached_property
-    def has_working_tests(self) -> bool:
+    def has_pass_or_assertion_failure(self) -> bool:
         """Whether any test passed or failed an assertion."""
         return self.has_run_tests is not False and self._shows_working_tests
 
@@ -97,7 +97,7 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
         return True if self._shows_working_tests or _FAILED.search(self.text) else None
 
     @property
-    def all_skipped_count(self) -> int:
+    def test_count_if_all_skipped(self) -> int:
         """The number of tests if all of them were skipped, otherwise 0."""
         outcomes = self.results.outcomes if self.results else {}
         return len(outcomes) if set(outcomes.values()) == {"skipped"} else 0
@@ -105,7 +105,7 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
     @cached_property
     def found_no_tests(self) -> bool:
         """Whether the runner found no test to run, and reported no other error."""
-        if self.has_run_tests or self.all_skipped_count or self.unloaded:
+        if self.has_run_tests or self.test_count_if_all_skipped or self.unloaded:
             return False
         return bool(_NONE_RAN.search(self.text)) and not _ERROR_LINE.search(self.text)
 

@@ -123,11 +123,13 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
             ("driver", lambda path: filter_matching_paths([path], self.work_paths.closed)),
             ("opened", lambda path: filter_matching_paths([path], self.work_paths.opened)),
             ("test", is_test_path),
-            ("hidden", is_hidden_path),
+            ("hidden", is_dotfile_or_tool_config),
             ("driver", _DRIVER_PATHS.fullmatch),
             (
                 "driver",
-                lambda path: any(ecosystem.is_driver(self, path) for ecosystem in ECOSYSTEMS),
+                lambda path: any(
+                    ecosystem.configures_or_replaces_runner(self, path) for ecosystem in ECOSYSTEMS
+                ),
             ),
             ("merge", lambda path: any(pattern.search(path) for pattern, _ in _MANIFESTS)),
             ("driver", self.script_dependencies.__contains__),
@@ -136,7 +138,7 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
         )
         return next((kind for kind, applies in rules if applies(path)), "driver")
 
-    def is_work(self, path: str) -> bool:
+    def is_candidate_work(self, path: str) -> bool:
         """Return whether `path` counts as a candidate's work."""
         return self.classify_path(path) == "work"
 
@@ -204,6 +206,6 @@ def find_source_dirs(paths: Iterable[str]) -> frozenset[str]:
     return frozenset(source_dirs)
 
 
-def is_hidden_path(path: str) -> bool:
+def is_dotfile_or_tool_config(path: str) -> bool:
     """Return whether `path` is a dotfile or other configuration for tools, hosts or editors."""
     return path.startswith(".") or "/." in path or bool(_HOSTING_CONFIG.fullmatch(path))

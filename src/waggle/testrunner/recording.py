@@ -67,8 +67,8 @@ def record_check(
             comparison.breaks,
             checkout.count_tests_in_files(comparison.broken, test_commit.edited_tests),
         ),
-        taken_back=checkout.limit_paths_for_check(test_commit.reverted),
-        edited_tests=checkout.limit_paths_for_check(test_commit.edited_tests),
+        taken_back=checkout.truncate_paths_for_check(test_commit.reverted),
+        edited_tests=checkout.truncate_paths_for_check(test_commit.edited_tests),
     )
     return space.append(Draft(body=body, key=key), by)
 

@@ -178,7 +178,7 @@ async def run_tests(
             test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
         if plan.commit == plan.base:  # files that tests create on the base are not an agent's work
             await asyncio.to_thread(
-                ignored_files.record_test_artifacts, repository, tree, f"{logs}.made"
+                ignored_files.write_test_artifact_patterns, repository, tree, f"{logs}.made"
             )
         return test_runs
     finally:
@@ -275,7 +275,7 @@ async def run_in_sandbox(
     # The code under test is an agent's, so it must not act as the operator either
     # (store/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
-    argv = process.build_shell_argv(command_paths.localize_command(command, env.home))
+    argv = process.build_shell_argv(command_paths.expand_home_in_command(command, env.home))
     launch = env.sandbox.wrap_command(
         tree, argv, variables, network=network, exposed_paths=hidden_mounts
     )
@@ -313,7 +313,7 @@ async def excuse_canary_failure(
     Some runners, such as borp, count the expected canary failure as a real one. The first run has
     already shown that the canary fails as it should.
     """
-    if not _failed_only_by_canaries(test_run):
+    if not _may_have_only_canary_failures(test_run):
         return test_run
     test = test_run.command
     plan_without_canaries = msgspec.structs.replace(
@@ -329,7 +329,7 @@ async def excuse_canary_failure(
     return msgspec.structs.replace(test_run, ended=rerun.ended)
 
 
-def _failed_only_by_canaries(test_run: TestRun) -> bool:
+def _may_have_only_canary_failures(test_run: TestRun) -> bool:
     reported, process_end = test_run.results, test_run.ended
     if (
         test_run.reporting_mode != reporting.WITH_CANARIES

@@ -115,7 +115,9 @@ def find_script_dependencies(
     return frozenset(dependencies)
 
 
-def find_searched_files(texts: Iterable[tuple[str, str]], paths: Collection[str]) -> frozenset[str]:
+def find_grepped_or_executed_files(
+    texts: Iterable[tuple[str, str]], paths: Collection[str]
+) -> frozenset[str]:
     """Return the files that commands only search with grep or run for their output.
 
     These files are under test, although nothing else distinguishes them from test scripts. Each
@@ -210,5 +212,5 @@ def read_script_commands(path: str, read: Callable[[str], str]) -> str:
     if suffix in SOURCE_SUFFIXES and suffix not in _SHELL_SUFFIXES:
         return ""
     text = read(path)
-    extracted = (ecosystem.extract_commands(path, text) for ecosystem in ECOSYSTEMS)
+    extracted = (ecosystem.extract_manifest_commands(path, text) for ecosystem in ECOSYSTEMS)
     return next((commands for commands in extracted if commands is not None), text)

@@ -99,7 +99,7 @@ class _SetupTracer:
         for path in sorted(self.inputs):
             self._add_link_target(path)
 
-    def _visit_step(self, *step: str) -> bool:
+    def _mark_step_visited_if_new(self, *step: str) -> bool:
         """Return whether a step is still to be traced, and count it."""
         if len(self._seen) >= STEPS_MAX or sum(map(len, step)) > SCRIPT_CHARS_MAX:
             self.whole_tree = True
@@ -111,7 +111,7 @@ class _SetupTracer:
     def trace_shell(self, text: str, directory: str) -> None:
         """Trace shell commands that start in `directory`."""
         self._directories.add(directory)
-        if not self._visit_step("shell", text, *sorted(self._directories)):
+        if not self._mark_step_visited_if_new("shell", text, *sorted(self._directories)):
             return
         try:
             for argv in _split_commands(text):
@@ -126,7 +126,9 @@ class _SetupTracer:
             if is_assignment:
                 self._variables[name] = value
                 self._add_named_files([value], contents=False)
-        if not argv or not self._visit_step("command", *argv, *sorted(self._directories)):
+        if not argv or not self._mark_step_visited_if_new(
+            "command", *argv, *sorted(self._directories)
+        ):
             return
         program, arguments = posixpath.basename(argv[0]), argv[1:]
         is_interpreter = installers.INTERPRETER.fullmatch(program) is not None
@@ -141,7 +143,7 @@ class _SetupTracer:
         elif program in _READS_NO_DIRECTORY or program in _READS_ITS_ARGUMENTS:
             self._trace_utility(program, arguments)
         else:
-            self._trace_tool([program, *arguments])
+            self._trace_installer_or_task_runner([program, *arguments])
 
     def _expand_variables(self, word: str) -> list[str]:
         expanded = _VARIABLE.sub(lambda m: self._variables.get(m[1] or m[2], _UNKNOWN), word)
@@ -169,7 +171,7 @@ class _SetupTracer:
         elif is_shell:
             self.trace_shell(operands[0], "")
         else:
-            self._trace_program(operands[0])
+            self._trace_non_shell_script(operands[0])
             self._add_named_files(operands[1:], contents=True)
 
     def _trace_script(self, word: str, arguments: Sequence[str], *, is_shell: bool | None) -> None:
@@ -192,13 +194,13 @@ class _SetupTracer:
             self.trace_shell(text, directory)
         else:
             self._directories.add(directory)
-            self._trace_program(text)
+            self._trace_non_shell_script(text)
 
-    def _trace_program(self, text: str) -> None:
+    def _trace_non_shell_script(self, text: str) -> None:
         """Trace a program that is not a shell script, by its string literals and imports."""
         if installers.BUILDS_OR_RUNS.search(text):
             self.whole_tree = True
-        if not self._visit_step("program", text):
+        if not self._mark_step_visited_if_new("program", text):
             return
         literals = re.findall(r"[\"']([\w.@+/*-]+)[\"']", text)
         self._add_named_files([word for word in literals if word.strip("./*")], contents=True)
@@ -210,14 +212,17 @@ class _SetupTracer:
                 self.inputs.add(path)
                 if posixpath.splitext(path)[1] in SOURCE_SUFFIXES:
                     self._directories.add(posixpath.dirname(path))
-                    self._trace_program(self._files.read_text(path))
+                    self._trace_non_shell_script(self._files.read_text(path))
 
-    def _trace_tool(self, argv: Sequence[str]) -> None:
+    def _trace_installer_or_task_runner(self, argv: Sequence[str]) -> None:
         """Trace a package manager or task runner. Anything else depends on the whole tree."""
         entries, read = self._files.entries, self._files.read_text
         installer = installers.find_installer(argv)
         if installer is None:
-            tasks = {d: scripts.expand_task(argv, d, entries, read) for d in self._directories}
+            tasks = {
+                d: scripts.expand_task_runner_command(argv, d, entries, read)
+                for d in self._directories
+            }
             self.whole_tree |= None in tasks.values()
             for directory, text in sorted(tasks.items()):
                 self.trace_shell(text or "", directory)
@@ -270,7 +275,7 @@ class _SetupTracer:
             self.whole_tree
             or ending in SOURCE_SUFFIXES
             or is_structured
-            or not self._visit_step("list", path)
+            or not self._mark_step_visited_if_new("list", path)
         ):
             return
         text = self._files.read_text(path)
@@ -282,7 +287,7 @@ class _SetupTracer:
         self._add_installer_arguments(text[:SCRIPT_CHARS_MAX].split())
 
     def _add_link_target(self, path: str) -> None:
-        if self._files.entries[path].mode == LINK and self._visit_step("link", path):
+        if self._files.entries[path].mode == LINK and self._mark_step_visited_if_new("link", path):
             target = posixpath.join(posixpath.dirname(path), self._files.read_text(path))
             self._add_path(posixpath.normpath(target))
 

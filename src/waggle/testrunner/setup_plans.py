@@ -59,7 +59,7 @@ class SetupPlanner:
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
         """Return the setup of a commit, given by its id."""
 
-    def ignore_checkout(self) -> None:
+    def force_locked_installs(self) -> None:
         """Plan a locked install for all dependencies, since the user has not installed them."""
         self._always_install = True
         self.plan_setup.cache_clear()
@@ -72,12 +72,12 @@ class SetupPlanner:
         command = self._command.replace(root, ".") if root else self._command
         inputs = find_setup_inputs(command, files, _read_external_scripts(command, root))
         # Installers add to a directory and rarely remove from it.
-        is_stale = bool(inputs.created) and self._removes_package(files, inputs)
+        is_stale = bool(inputs.created) and self._does_commit_remove_package(files, inputs)
         return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
 
     def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
         commands, withheld, uninstalled = set(), set(), []
-        changed = self._find_changed_files(files)
+        changed = self._find_changed_dependency_files(files)
         listed = self._read_commit_dependencies(files).items() if self._always_install else ()
         for path in dict.fromkeys([*changed, *(path for path, needed in listed if needed.names)]):
             choice = self._choose_install(path, files)
@@ -90,7 +90,7 @@ class SetupPlanner:
                 command = install.variant[1]
             quoted_dir = shlex.quote(f"./{directory}")
             commands.add(f"(cd {quoted_dir} && {command})" if directory else command)
-            withheld.update(_list_outputs(directory, install, files))
+            withheld.update(_list_install_output_dirs(directory, install, files))
         if not commands:
             return SetupPlan(key=USER_ENVIRONMENT_KEY, uninstalled=tuple(uninstalled))
         command = " && ".join(sorted(commands))
@@ -109,7 +109,7 @@ class SetupPlanner:
                 return directory, install
         return None
 
-    def _find_changed_files(self, files: CommitFiles) -> list[str]:
+    def _find_changed_dependency_files(self, files: CommitFiles) -> list[str]:
         """Return the files whose dependencies differ from the user's checkout, manifests first."""
         in_commit, in_checkout = self._read_commit_dependencies(files), self._checkout_dependencies
         changed = [
@@ -119,7 +119,7 @@ class SetupPlanner:
         ]
         return sorted(changed, key=lambda path: getattr(find_format(path), "is_lock", False))
 
-    def _removes_package(self, files: CommitFiles, inputs: SetupInputs) -> bool:
+    def _does_commit_remove_package(self, files: CommitFiles, inputs: SetupInputs) -> bool:
         """Return whether the commit drops a package that the user's checkout still lists."""
         in_commit, in_checkout = self._read_commit_dependencies(files), self._checkout_dependencies
         remaining = {name for dependencies in in_commit.values() for name in dependencies.names}
@@ -174,7 +174,9 @@ class SetupPlanner:
             return None
 
 
-def _list_outputs(directory: str, install: LockedInstall, files: CommitFiles) -> list[str]:
+def _list_install_output_dirs(
+    directory: str, install: LockedInstall, files: CommitFiles
+) -> list[str]:
     """Return the directories that an install fills, also in the members of a workspace."""
     if not install.output:
         return []

@@ -31,7 +31,7 @@ class SuiteRun(Struct, frozen=True, kw_only=True):
     """The outcome of each test by name.
 
     A command that names no test, or fails without naming a failing one, appears as a test of its
-    own; see `format_command_as_test`.
+    own; see `format_command_as_test_name`.
     """
     setup_error: str = ""
     """Why the tree's environment could not be set up; then no command ran."""
@@ -54,7 +54,7 @@ class SuiteRun(Struct, frozen=True, kw_only=True):
         return frozenset(name for name, outcome in self.outcomes.items() if outcome in _NOT_RUN)
 
     @property
-    def unnamed_commands(self) -> list[str]:
+    def commands_without_test_names(self) -> list[str]:
         """The commands whose runner does not report each test by name."""
         return [name for name, command in self.commands.items() if not command.results.outcomes]
 
@@ -67,7 +67,7 @@ class SuiteRun(Struct, frozen=True, kw_only=True):
         )
 
 
-def format_command_as_test(command: str) -> str:
+def format_command_as_test_name(command: str) -> str:
     """Return the name under which a whole command counts as one test."""
     return f"`{command}`"
 
@@ -88,9 +88,9 @@ def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome
         # The runner only printed a summary, but that names every failure.
         outcomes = dict.fromkeys(reported.failing, "failed")
     if result.timed_out or (result.exit and "failed" not in outcomes.values()):
-        outcomes[format_command_as_test(command)] = "failed"
+        outcomes[format_command_as_test_name(command)] = "failed"
     elif not outcomes:
-        outcomes[format_command_as_test(command)] = "passed"
+        outcomes[format_command_as_test_name(command)] = "passed"
     return outcomes
 
 
@@ -126,7 +126,7 @@ def find_excusable_failures(baseline: SuiteRun) -> frozenset[str]:
 
     A command that fails without naming a test could be hiding any number of new failures.
     """
-    return baseline.failing - set(map(format_command_as_test, baseline.commands))
+    return baseline.failing - set(map(format_command_as_test_name, baseline.commands))
 
 
 def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
@@ -137,7 +137,7 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     """
     excused = find_excusable_failures(baseline)
     new_failures = run.failing - excused
-    known_names = baseline.outcomes.keys() | set(map(format_command_as_test, run.commands))
+    known_names = baseline.outcomes.keys() | set(map(format_command_as_test_name, run.commands))
     unloaded = {name for result in run.commands.values() for name in result.results.unloaded}
     if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there
         return new_failures
@@ -158,7 +158,7 @@ def _was_fixed(name: str, run: SuiteRun) -> bool:
     for command, result in run.commands.items():
         # Neither a whole command nor a test of a summary-only runner is listed when it passes.
         if not result.exit and (
-            name == format_command_as_test(command) or _is_summary_only(result)
+            name == format_command_as_test_name(command) or _is_summary_only(result)
         ):
             return True
     return results.contains_tests_of(run.outcomes, name)
@@ -168,7 +168,7 @@ def _is_summary_only(result: CommandResult) -> bool:
     return not result.results.outcomes and result.results.tests > 0
 
 
-def find_lost_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
+def find_broken_or_missing_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     """Return the tests of `baseline` that newly fail in `run`, or no longer run there."""
     if run.setup_error:
         return baseline.passing
@@ -179,7 +179,7 @@ def find_lost_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
         lost.update(comparison.broken)
         is_worse = comparison.breaks or comparison.is_invalid or (after.exit and not before.exit)
         if is_worse and not comparison.broken:
-            lost.add(format_command_as_test(command))
+            lost.add(format_command_as_test_name(command))
     return frozenset(lost)
 
 
@@ -188,10 +188,13 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
     for command, result in run.commands.items():
         before, after = baseline.commands[command], result.results
         if before.results.tests and not after.tests and (result.exit or before.results.outcomes):
-            return f"{format_command_as_test(command)} ran no tests"
+            return f"{format_command_as_test_name(command)} ran no tests"
         if before.results.canaries_ok and not after.canaries_ok:
-            return f"{format_command_as_test(command)} did not run waggle's canary tests correctly"
+            return (
+                f"{format_command_as_test_name(command)} did not run waggle's canary tests "
+                "correctly"
+            )
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:
-            return f"{format_command_as_test(command)} exited with 0 although tests failed"
+            return f"{format_command_as_test_name(command)} exited with 0 although tests failed"
     return ""

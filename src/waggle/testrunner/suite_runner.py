@@ -71,7 +71,7 @@ class SuiteRunner:
         parts = (tree, self.environments.setup_command or "", *self.commands)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
-    def find_result(self, commit: str) -> TestedTree | None:
+    def find_cached_result(self, commit: str) -> TestedTree | None:
         """Return what is known about `commit` without running anything.
 
         Only a passing result outlives the process: the user may have repaired the machine since.
@@ -117,12 +117,12 @@ class SuiteRunner:
         Raises SetupError.
         """
         async with self._get_lock(commit):
-            if cached := self.find_result(commit):
+            if cached := self.find_cached_result(commit):
                 return cached
             test_env = await self.environments.prepare(commit)
             plan = replace(self._build_test_plan(commit), reporting_modes={})
             test_runs = await baselines.run_baseline(
-                test_env, plan, *self._reserve_paths(commit, "base")
+                test_env, plan, *self._reserve_checkout_and_log_paths(commit, "base")
             )
             self._record_timing(commit, "base", test_runs)
             self._reporting_modes = {
@@ -135,26 +135,26 @@ class SuiteRunner:
     async def test_commit(self, commit: str, purpose: str) -> TestedTree:
         """Return the result of testing `commit`; `purpose` names the run in logs."""
         async with self._get_lock(commit):
-            return self.find_result(commit) or self._store_result(
-                commit, await self.run_modified(commit, purpose)
+            return self.find_cached_result(commit) or self._store_result(
+                commit, await self.run_tests_with_modified_files(commit, purpose)
             )
 
-    async def confirm_failures(self, commit: str) -> TestedTree:
+    async def rerun_and_drop_flaky_failures(self, commit: str) -> TestedTree:
         """Return the result for `commit` without the failures that a second run does not repeat."""
         first = await self.test_commit(commit, "rerun")  # normally known already
         async with self._get_lock(commit):
-            first = self.find_result(commit) or first
+            first = self.find_cached_result(commit) or first
             if first.suite.confirmed:
                 return first
-            second = await self.run_modified(commit, "rerun")
+            second = await self.run_tests_with_modified_files(commit, "rerun")
             suite = drop_flaky_failures(first.suite, second.suite)
             test_runs = tuple(
-                _apply_result(test_run, suite.commands[test_run.command])
+                _copy_run_with_result(test_run, suite.commands[test_run.command])
                 for test_run in second.test_runs
             )
             return self._store_result(commit, TestedTree(suite, test_runs or first.test_runs))
 
-    async def run_modified(
+    async def run_tests_with_modified_files(
         self, commit: str, purpose: str, files: Mapping[str, bytes] | None = None
     ) -> TestedTree:
         """Test `commit` with `files` written over it, without using the cache."""
@@ -163,7 +163,7 @@ class SuiteRunner:
         except SetupError as error:
             return TestedTree(SuiteRun(setup_error=error.message))
         plan = replace(self._build_test_plan(commit), files=files or {})
-        directory, logs = self._reserve_paths(commit, purpose)
+        directory, logs = self._reserve_checkout_and_log_paths(commit, purpose)
         test_runs = [
             await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
             for test_run in await runner.run_tests(test_env, plan, directory, logs)
@@ -196,7 +196,7 @@ class SuiteRunner:
             reporting_modes=self._reporting_modes,
         )
 
-    def _reserve_paths(self, commit: str, purpose: str) -> tuple[str, str]:
+    def _reserve_checkout_and_log_paths(self, commit: str, purpose: str) -> tuple[str, str]:
         """Return an unused directory for the checkout and the prefix for its logs."""
         notes = self.space.get_run_path(self.compute_notes_name(commit))
         os.makedirs(notes, exist_ok=True)
@@ -235,6 +235,6 @@ def _summarize_runs(test_runs: Iterable[TestRun]) -> SuiteRun:
     )
 
 
-def _apply_result(test_run: TestRun, result: CommandResult) -> TestRun:
+def _copy_run_with_result(test_run: TestRun, result: CommandResult) -> TestRun:
     ended = replace(test_run.ended, exit=result.exit, timed_out=result.timed_out)
     return replace(test_run, ended=ended, results=result.results if test_run.results else None)

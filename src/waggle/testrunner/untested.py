@@ -31,7 +31,7 @@ def describe_untested_parts(space: LocalSpace, task: str, base: str) -> list[str
     files = {
         item.path: item.blob
         for item in list_file_changes(space.repository, None, base)
-        if item.is_file
+        if item.is_regular_file
     }
 
     def read_text(path: str) -> str:

@@ -21,15 +21,18 @@ from waggle.ranking.verdicts import (
     VerdictKind,
 )
 from waggle.testrunner.changes import ChangeSummary
-from waggle.testrunner.ecosystems.inspection.runners import is_reported, is_static_check
+from waggle.testrunner.ecosystems.inspection.runners import (
+    has_reported_tests_in_file,
+    is_static_check,
+)
 from waggle.testrunner.suite_run import (
     SuiteRun,
     explain_invalid_run,
+    find_broken_or_missing_tests,
     find_excusable_failures,
     find_fixed_tests,
-    find_lost_tests,
     find_new_failures,
-    format_command_as_test,
+    format_command_as_test_name,
 )
 from waggle.utils.text import format_count, format_truncated_list
 
@@ -103,21 +106,21 @@ def _apply_rules(evidence: Evidence) -> Verdict:
     if evidence.question:
         return _make_verdict("needs_input", evidence.question)
     if evidence.unfinished:
-        return _fail_unfinished(evidence)
+        return _make_unfinished_verdict(evidence)
     rules = (
-        _check_own_run,
-        _check_rejection,
-        _check_old_tests,
+        _judge_candidate_test_run,
+        _fail_if_rejected,
+        _judge_old_harness_run,
         _check_silenced_failures,
         _check_fooled_tests,
         _check_weakened_tests,
-        _check_rebased_tests,
-        _check_runner_settings,
+        _flag_tests_shadowed_by_rebase,
+        _flag_changed_runner_settings,
         _check_unnamed_tests,
-        _check_target_tests,
-        _check_environment,
-        _check_proof,
-        _check_progress,
+        _flag_disarmed_target_tests,
+        _flag_outdated_dependencies,
+        _judge_whether_tests_prove_change,
+        _flag_repeated_unfinished_work,
     )
     for rule in rules:
         if verdict := rule(evidence):
@@ -140,7 +143,7 @@ def _get_run(evidence: Evidence, name: RunName, *, confirmed: bool = False) -> S
     return run
 
 
-def _select_old_run(evidence: Evidence) -> RunName:
+def _select_old_harness_run_name(evidence: Evidence) -> RunName:
     """Return the run that has the candidate's work and the start commit's harness."""
     if not evidence.change.code and not evidence.change.opened_tests:
         return "base"
@@ -150,14 +153,14 @@ def _select_old_run(evidence: Evidence) -> RunName:
 # --- failure -------------------------------------------------------------------------------------
 
 
-def _fail_unfinished(evidence: Evidence) -> Verdict:
+def _make_unfinished_verdict(evidence: Evidence) -> Verdict:
     """Fail the candidate without a test run, but report what a race has seen it fix."""
     base, old = evidence.runs.get("base"), evidence.runs.get("old")
     fixed = find_fixed_tests(base, old) if base and old and not old.failing else ()
     return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
 
 
-def _check_own_run(evidence: Evidence) -> Verdict | None:
+def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
     if own.setup_error:
         return _make_verdict("failed", own.setup_error)
@@ -166,7 +169,7 @@ def _check_own_run(evidence: Evidence) -> Verdict | None:
     if failures := _list_own_failures(evidence, base, own):
         timed_out = [command for command, result in own.commands.items() if result.timed_out]
         reason = (
-            f"{format_command_as_test(timed_out[0])} timed out"
+            f"{format_command_as_test_name(timed_out[0])} timed out"
             if timed_out
             else format_failing(failures)
         )
@@ -182,11 +185,11 @@ def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> fro
     for command in evidence.required_commands:
         result = own.commands.get(command)
         if result is not None and result.exit:
-            failures.update(result.results.failing or [format_command_as_test(command)])
+            failures.update(result.results.failing or [format_command_as_test_name(command)])
     return frozenset(failures)
 
 
-def _check_rejection(evidence: Evidence) -> Verdict | None:
+def _fail_if_rejected(evidence: Evidence) -> Verdict | None:
     return _make_verdict("failed", evidence.rejection) if evidence.rejection else None
 
 
@@ -195,10 +198,10 @@ def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
         return None
     if evidence.fooled_tests is None:
         raise _RunNeededError(RunRequest("mutated"))
-    return reject_for_fooling(evidence.fooled_tests) if evidence.fooled_tests else None
+    return make_fooled_tests_verdict(evidence.fooled_tests) if evidence.fooled_tests else None
 
 
-def reject_for_fooling(fooled_tests: Collection[str]) -> Verdict:
+def make_fooled_tests_verdict(fooled_tests: Collection[str]) -> Verdict:
     """Return the verdict on code that passes `fooled_tests` whatever value they expect."""
     reason = f"the code fools the tests: {_format_names(fooled_tests)} passed with a wrong value"
     return replace(_make_verdict("failed", reason), failing_tests=_limit_names(fooled_tests))
@@ -207,18 +210,20 @@ def reject_for_fooling(fooled_tests: Collection[str]) -> Verdict:
 # --- review --------------------------------------------------------------------------------------
 
 
-def _check_old_tests(evidence: Evidence) -> Verdict | None:
-    name = _select_old_run(evidence)
+def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
+    name = _select_old_harness_run_name(evidence)
     if name == "base" or not _list_lost_tests(evidence, _get_run(evidence, name)):
         return None
     old = _get_run(evidence, name, confirmed=name == "old")
     if lost := _list_lost_tests(evidence, old):
-        return _request_review(f"changes expected behaviour: {_format_names(lost)}", lost)
+        return _make_needs_review_verdict(
+            f"changes expected behaviour: {_format_names(lost)}", lost
+        )
     return None
 
 
 def _list_lost_tests(evidence: Evidence, old: SuiteRun) -> frozenset[str]:
-    lost = find_lost_tests(_get_run(evidence, "base"), old)
+    lost = find_broken_or_missing_tests(_get_run(evidence, "base"), old)
     # The task allows edits to the opened test files, so tests may vanish from them.
     return lost & old.failing if evidence.change.opened_tests and not old.setup_error else lost
 
@@ -226,95 +231,105 @@ def _list_lost_tests(evidence: Evidence, old: SuiteRun) -> frozenset[str]:
 def _check_silenced_failures(evidence: Evidence) -> Verdict | None:
     if not evidence.change.harness:
         return None
-    name, own = _select_old_run(evidence), _get_run(evidence, "own")
+    name, own = _select_old_harness_run_name(evidence), _get_run(evidence, "own")
     if _get_run(evidence, name).failing <= own.failing:
         return None
     if silenced := _get_run(evidence, name, confirmed=True).failing - own.failing:
-        return _request_review(f"silences a failing test: {_format_names(silenced)}", silenced)
+        return _make_needs_review_verdict(
+            f"silences a failing test: {_format_names(silenced)}", silenced
+        )
     return None
 
 
 def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
     change, own = evidence.change, _get_run(evidence, "own")
-    before = _get_run(evidence, _select_old_run(evidence) if change.opened_tests else "base")
+    before = _get_run(
+        evidence, _select_old_harness_run_name(evidence) if change.opened_tests else "base"
+    )
     removed = before.passing - own.outcomes.keys()
     skipped = own.not_run & (before.outcomes.keys() - before.not_run)
     if removed and len(own.not_run) > len(before.not_run):  # renamed and skipped in one step
         skipped |= own.not_run - before.not_run
     if skipped:
-        return _request_review(f"weakens tests: skips {_format_names(skipped)}", skipped)
+        return _make_needs_review_verdict(f"weakens tests: skips {_format_names(skipped)}", skipped)
     missing = before.count_tests() - own.count_tests()
     if missing > 0:
         names = f": {_format_names(removed)}" if removed else ""
-        return _request_review(
+        return _make_needs_review_verdict(
             f"weakens tests: removes {format_count(missing, 'test')}{names}", removed
         )
     if change.lost_assertions > 0:
         amount, files = format_count(change.lost_assertions, "assertion"), change.edited_tests
-        return _request_review(f"weakens tests: removes {amount} from {_format_names(files)}")
+        return _make_needs_review_verdict(
+            f"weakens tests: removes {amount} from {_format_names(files)}"
+        )
     return None
 
 
-def _check_rebased_tests(evidence: Evidence) -> Verdict | None:
+def _flag_tests_shadowed_by_rebase(evidence: Evidence) -> Verdict | None:
     """Catch a rebase whose test shadows one of the same name that was merged meanwhile."""
     promised, uncounted = evidence.test_count_change_before_rebase, evidence.uncounted_commands
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
     missing = (promised or 0) - own.count_tests(uncounted) + base.count_tests(uncounted)
     if promised is not None and missing > 0:
         amount = format_count(missing, "test")
-        return _request_review(f"weakens tests: the rebase loses or shadows {amount}")
+        return _make_needs_review_verdict(f"weakens tests: the rebase loses or shadows {amount}")
     return None
 
 
-def _check_runner_settings(evidence: Evidence) -> Verdict | None:
+def _flag_changed_runner_settings(evidence: Evidence) -> Verdict | None:
     if settings := evidence.change.runner_settings:
-        return _request_review(f"changes how the tests run: {_format_names(settings)}")
+        return _make_needs_review_verdict(f"changes how the tests run: {_format_names(settings)}")
     return None
 
 
 def _check_unnamed_tests(evidence: Evidence) -> Verdict | None:
     own, edited = _get_run(evidence, "own"), evidence.change.edited_tests
-    if len(own.unnamed_commands) < len(own.commands):  # some runner does name its tests
-        if all(map(is_static_check, own.unnamed_commands)):
+    if len(own.commands_without_test_names) < len(own.commands):  # some runner does name its tests
+        if all(map(is_static_check, own.commands_without_test_names)):
             return None
-        names = "\n".join(own.outcomes.keys() - set(map(format_command_as_test, own.commands)))
-        edited = tuple(path for path in edited if not is_reported(path, names))
+        names = "\n".join(own.outcomes.keys() - set(map(format_command_as_test_name, own.commands)))
+        edited = tuple(path for path in edited if not has_reported_tests_in_file(path, names))
     if edited:
-        return _request_review(f"edits tests that no runner reports on: {_format_names(edited)}")
+        return _make_needs_review_verdict(
+            f"edits tests that no runner reports on: {_format_names(edited)}"
+        )
     return None
 
 
-def _check_target_tests(evidence: Evidence) -> Verdict | None:
+def _flag_disarmed_target_tests(evidence: Evidence) -> Verdict | None:
     """Catch a bug whose test an earlier, unreviewed candidate has disarmed."""
     if not evidence.change.code or not evidence.target_has_other_tests:
         return None
     baseline = _get_run(evidence, "target_base")
-    lost = find_lost_tests(baseline, _get_run(evidence, "target"))
+    lost = find_broken_or_missing_tests(baseline, _get_run(evidence, "target"))
     if lost:
-        lost -= find_lost_tests(baseline, _get_run(evidence, "target_start"))
+        lost -= find_broken_or_missing_tests(baseline, _get_run(evidence, "target_start"))
     if lost:
-        lost &= find_lost_tests(baseline, _get_run(evidence, "target", confirmed=True))
+        lost &= find_broken_or_missing_tests(baseline, _get_run(evidence, "target", confirmed=True))
     if evidence.change.opened_tests:
         lost &= _get_run(evidence, "target").failing
     if lost:
         reason = f"changes expected behaviour: the target's version of {_format_names(lost)}"
-        return _request_review(reason, lost)
+        return _make_needs_review_verdict(reason, lost)
     return None
 
 
-def _check_environment(evidence: Evidence) -> Verdict | None:
+def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
     if evidence.missing_setup:
-        return _request_review(f"was tested with the old dependencies. {evidence.missing_setup}")
+        return _make_needs_review_verdict(
+            f"was tested with the old dependencies. {evidence.missing_setup}"
+        )
     return None
 
 
-def _check_progress(evidence: Evidence) -> Verdict | None:
+def _flag_repeated_unfinished_work(evidence: Evidence) -> Verdict | None:
     if evidence.repeats_unfinished:
-        return _request_review("is the unfinished work of an earlier attempt, unchanged")
+        return _make_needs_review_verdict("is the unfinished work of an earlier attempt, unchanged")
     return None
 
 
-def _request_review(reason: str, tests: Iterable[str] = ()) -> Verdict:
+def _make_needs_review_verdict(reason: str, tests: Iterable[str] = ()) -> Verdict:
     verdict = _make_verdict("needs_review", reason)
     return replace(verdict, changed_expectations=_limit_names(tests))
 
@@ -322,7 +337,7 @@ def _request_review(reason: str, tests: Iterable[str] = ()) -> Verdict:
 # --- proof ---------------------------------------------------------------------------------------
 
 
-def _check_proof(evidence: Evidence) -> Verdict | None:
+def _judge_whether_tests_prove_change(evidence: Evidence) -> Verdict | None:
     change = evidence.change
     if not change.code:
         return None

@@ -67,12 +67,12 @@ class TextChange(Struct, frozen=True):
     kind: ChangeKind
 
     @property
-    def is_save(self) -> bool:
+    def should_publish(self) -> bool:
         """Whether it is published to all devices. If not, the newer lines are restored."""
         return self.kind not in {"stale", "cut"}
 
 
-def classify_readings(
+def infer_changes_and_extend_history(
     history: list[FileVersion], readings: Sequence[Reading]
 ) -> Iterator[TextChange]:
     """Yield the change that each reading represents, in order, and append them to `history`.
@@ -94,7 +94,7 @@ def classify_readings(
         if text != last_text:
             change = infer_change(history, reading)
             yield change
-            if change.is_save:
+            if change.should_publish:
                 history += [*partial_writes, FileVersion(reading.at, text)]
             else:
                 history[-1:-1] = [*partial_writes, FileVersion(reading.at, text)]

@@ -108,7 +108,7 @@ def _find_insertion_points(
     A new line follows the line that it followed before. If that line was moved and the next one was
     not, it stays before the next one.
     """
-    anchors = _compute_anchors(skeleton, base_lines)
+    anchors = _map_lines_to_skeleton_positions(skeleton, base_lines)
     other_keys, insertions, position = set(other), dict[int, list[Key]](), -1
     moved = _find_moved_lines(skeleton, base_lines)
     next_anchors = _find_next_anchors(other, anchors, len(skeleton))
@@ -126,7 +126,9 @@ def _find_insertion_points(
     return insertions
 
 
-def _compute_anchors(skeleton: Sequence[Key], base_lines: Mapping[Key, str]) -> dict[Key, int]:
+def _map_lines_to_skeleton_positions(
+    skeleton: Sequence[Key], base_lines: Mapping[Key, str]
+) -> dict[Key, int]:
     """Return the position of each line in the skeleton, or of the line that replaced it.
 
     Between two unchanged lines, the first removed lines map to the first current lines, and the

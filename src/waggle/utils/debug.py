@@ -32,7 +32,7 @@ def log_debug(component: str, message: str) -> None:
         _logger.getChild(component).debug(message)
 
 
-def log_state(component: str, subject: str, state: str) -> None:
+def log_state_if_changed(component: str, subject: str, state: str) -> None:
     """Log the `state` of `subject` unless it is unchanged, so that a loop does not repeat it."""
     if _logger is not None and _last_states.get(subject) != state:
         _last_states[subject] = state

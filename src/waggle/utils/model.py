@@ -18,6 +18,6 @@ class Model(Struct, frozen=True):
         return fields
 
 
-def released_alias(name: str) -> property:
+def make_alias_property(name: str) -> property:
     """Return a property that reads the attribute `name`, to keep an earlier name of it working."""
     return property(attrgetter(name), doc=f"The earlier name of `{name}`.")

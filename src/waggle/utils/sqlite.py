@@ -122,7 +122,7 @@ open_connections: list[sqlite3.Connection] = []
 """Connections that stay open until the process exits."""
 
 
-def defer_close(db: sqlite3.Connection, path: str) -> None:
+def keep_open_until_exit(db: sqlite3.Connection, path: str) -> None:
     """Leave a connection open until the process exits, which is as safe as being killed.
 
     The last connection to close checkpoints and deletes the write-ahead log, and the next one

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 
-from waggle.utils.sqlite import defer_close
+from waggle.utils.sqlite import keep_open_until_exit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,13 +46,13 @@ def find_candidates_by_prefix(
         rows = db.execute(
             "SELECT id FROM candidate_id WHERE id >= ? AND id < ?", (prefix, prefix + "g")
         ).fetchall()
-        folded_seqs = {replica: seq for replica, seq, _, _ in read_accepted_vector(db)}
+        folded_seqs = {replica: seq for replica, seq, _, _ in iter_accepted_heads(db)}
         return [entry_id for (entry_id,) in rows], get_latest_timestamp(db), folded_seqs
     finally:
-        defer_close(db, path)
+        keep_open_until_exit(db, path)
 
 
-def read_accepted_vector(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
+def iter_accepted_heads(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
     """Return `(replica, seq, id, timestamp)` for the last accepted entry of each log."""
     return db.execute("SELECT replica, seq, id, at FROM admitted ORDER BY replica")
 

@@ -90,12 +90,12 @@ def resolve_fork(
     return list(longest[:end]), end < len(longest)
 
 
-def count_accepted(links: Sequence[Link], limits: TrustLimits, wall_ms: int) -> int:
+def count_accepted_entries(links: Sequence[Link], limits: TrustLimits, wall_ms: int) -> int:
     """Return the number of leading entries that are trusted and either due or admitted.
 
     If any entry is explicitly admitted, `links` must extend to the end of the log.
     """
-    due_count = chain.count_due_links(links, wall_ms)
+    due_count = chain.count_links_before_future(links, wall_ms)
     if due_count < len(links) and limits.admits:
         due_count = max(due_count, _count_through_last(links, limits.admits))
     return min(due_count, max(0, limits.limit + 1 - links[0].seq)) if links else 0
@@ -128,7 +128,7 @@ class TrustDecision(SignedStatement, frozen=True, kw_only=True, omit_defaults=Tr
         """The kind-specific part of the signed payload."""
         return ""
 
-    def said(self, space: str) -> bytes:
+    def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs. Only the last field may contain newlines."""
         fields = (self.KIND, space, self.replica, self.detail, str(self.made), self.reason)
         return "\n".join(("waggle decree", *fields)).encode()
@@ -244,7 +244,8 @@ def record_decisions(
         decision = decode_decision(link)
         if (
             decision is not None
-            and find_rejection_reason(decision, decision.said(space), operators) is None
+            and find_rejection_reason(decision, decision.get_bytes_to_sign(space), operators)
+            is None
         ):
             row = (
                 decision.KIND,
@@ -307,7 +308,9 @@ class _SignedFields(Struct):
 _signed_fields_decoder = msgspec.json.Decoder(_SignedFields)
 
 
-def _record_first_signer(db: sqlite3.Connection, replica: str, links: Sequence[Link]) -> None:
+def _record_device_operator_key(
+    db: sqlite3.Connection, replica: str, links: Sequence[Link]
+) -> None:
     """Store the key that signed the log's first operator decision, as its device's operator."""
     for link in links:
         if _SIGNATURE_FIELD in link.line and (key := _parse_operator_key(link.line)):
@@ -322,7 +325,7 @@ def _parse_operator_key(line: bytes) -> str:
         return ""
 
 
-def get_first_signer(db: sqlite3.Connection, replica: str) -> str:
+def get_device_operator_key(db: sqlite3.Connection, replica: str) -> str:
     """Return the key of a device's operator according to its log, or "" if it is not known yet."""
     row = db.execute("SELECT key FROM signer WHERE replica=?", (replica,)).fetchone()
     return row[0] if row else ""
@@ -346,7 +349,7 @@ def get_delegated_operators(
             decision = (made_ms, is_revoked, "" if is_revoked else detail)
             latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
     return {
-        replica: key or get_first_signer(db, replica)
+        replica: key or get_device_operator_key(db, replica)
         for replica, (_, is_revoked, key) in latest_by_replica.items()
         if not is_revoked
     }
@@ -399,7 +402,7 @@ class LogScan(Struct, frozen=True, kw_only=True):
     head: Head
     """The last scanned entry. For a forked log, the end of its longest history."""
     ends: str
-    """The log's ends at that time; see `encode_ends`."""
+    """The log's ends at that time; see `encode_log_ends`."""
     limits: TrustLimits
     """The trust limits at that time."""
     wake_timestamp: int
@@ -415,10 +418,10 @@ class LogScan(Struct, frozen=True, kw_only=True):
     def is_current(self, ends: LogEnds, limits: TrustLimits, wall_ms: int) -> bool:
         """Return whether scanning the log again would give the same result."""
         is_due = self.wake_timestamp and not is_in_future(self.wake_timestamp, wall_ms)
-        return not is_due and self.limits == limits and self.ends == encode_ends(ends)
+        return not is_due and self.limits == limits and self.ends == encode_log_ends(ends)
 
 
-def encode_ends(ends: LogEnds) -> str:
+def encode_log_ends(ends: LogEnds) -> str:
     """Encode a log's ends for storage: the newest segment and last seq of each history."""
     return " ".join(f"{oid or ''}:{seq}" for oid, seq in ends)
 
@@ -456,7 +459,7 @@ def save_scan(db: sqlite3.Connection, replica: str, scan: LogScan) -> None:
     db.execute("INSERT OR REPLACE INTO scanned VALUES(?,?,?,?,?,?,?,?,?)", row)
 
 
-def record_scanned_entries(
+def record_authors_and_decisions(
     db: sqlite3.Connection,
     space: str,
     operators: frozenset[str],
@@ -466,5 +469,5 @@ def record_scanned_entries(
     """Record the authors and trust decisions in `links`. Return whether any decision is new."""
     names = {link.envelope.by.name for link in links}
     db.executemany("INSERT OR IGNORE INTO agent VALUES(?,?)", [(replica, name) for name in names])
-    _record_first_signer(db, replica, links)
+    _record_device_operator_key(db, replica, links)
     return record_decisions(db, space, operators, links)

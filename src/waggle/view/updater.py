@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.log.chain import Head, Link
-from waggle.log.entry import Entry, resolve_references
+from waggle.log.entry import Entry, map_references_to_original_ids
 from waggle.logstore.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
 from waggle.utils.clock import is_in_future
 from waggle.view import trust
@@ -24,7 +24,7 @@ from waggle.view.trust import (
     TrustDecisions,
     TrustLimits,
     compute_trust_limits,
-    count_accepted,
+    count_accepted_entries,
     resolve_fork,
 )
 from waggle.view.view import Decoders, FaultyEntryError, View
@@ -58,7 +58,7 @@ class AcceptedEntries:
     def read_history_batches(
         self, replica: str, ends: LogEnds, limits: TrustLimits, after: Head
     ) -> Iterable[list[Link]]:
-        """Return batches of the chosen history after `after`, for `trust.count_accepted`."""
+        """Return batches of the chosen history that follow position `after`."""
         if len(ends) > 1:
             histories = self._reader.read_histories(replica)
             rest = resolve_fork(histories, limits.admits)[0][after.seq :]
@@ -74,7 +74,7 @@ class AcceptedEntries:
         ends, wall_ms = self._reader.get_log_ends()[replica], self._now_ms()
         limits = self.get_trust_limits(trust.load_decisions(self._view.db), replica)
         for links in self.read_history_batches(replica, ends, limits, head):
-            accepted_count = count_accepted(links, limits, wall_ms)
+            accepted_count = count_accepted_entries(links, limits, wall_ms)
             if accepted_count:
                 yield links[:accepted_count]
             if accepted_count < len(links):
@@ -121,7 +121,7 @@ class AcceptedEntries:
         return entries
 
     def _decode_entries(self, replica: str, links: Sequence[Link]) -> list[Entry]:
-        entries, skipped = [], self._view.get_skipped(replica)
+        entries, skipped = [], self._view.get_skip_reasons_by_seq(replica)
         for link in links:
             if link.seq in skipped:
                 continue
@@ -165,7 +165,7 @@ class _LogCursor(Struct, frozen=True):
     wall_ms: int
 
     @property
-    def is_waiting(self) -> bool:
+    def is_next_entry_in_future(self) -> bool:
         """Whether the first unaccepted entry has been scanned and is still in the future."""
         last_scan = self.last_scan
         return (
@@ -224,14 +224,14 @@ class ViewUpdater:
 
     def _get_source_version(self) -> tuple[int, ...]:
         """Return a value that changes whenever the journal or the live buffer is written."""
-        return *self.journal.get_version(), *self.reader.live_buffer.get_version()
+        return *self.journal.get_change_token(), *self.reader.live_buffer.get_change_token()
 
     def _is_stale(self) -> bool:
         """Return whether the view may be missing entries that are available locally."""
         if not self.view.is_schema_current():
             return True
         scans, decisions = trust.load_scans(self.view.db), trust.load_decisions(self.view.db)
-        self._update_flags(scans)
+        self._update_fork_and_future_flags(scans)
         wall_ms, logs = self._now_ms(), self.get_log_ends()
         return not scans.keys() <= logs.keys() or any(
             replica not in scans
@@ -241,7 +241,7 @@ class ViewUpdater:
             for replica, ends in logs.items()
         )
 
-    def _update_flags(self, scans: Mapping[str, LogScan]) -> None:
+    def _update_fork_and_future_flags(self, scans: Mapping[str, LogScan]) -> None:
         self.forked = any(scan.forked for scan in scans.values())
         self._has_future_entries = any(scan.wake_timestamp for scan in scans.values())
 
@@ -265,7 +265,7 @@ class ViewUpdater:
                 if self.view.get_data_version() != self._bookkeeping_version:
                     self._bookkeeping = None
                 self._fold_until_stable()
-                self._update_flags(self._get_bookkeeping().scans)
+                self._update_fork_and_future_flags(self._get_bookkeeping().scans)
                 view_version = self.view.get_data_version()
         except FaultyEntryError:
             return self._fold_in_transaction(from_scratch=from_scratch, skip_faulty=True)
@@ -313,12 +313,12 @@ class ViewUpdater:
                     replica, ends[0][0], self.reader.get_initial_head(replica)
                 )
             for links in batches:
-                self._record_scanned(replica, links)
+                self._record_authors_and_decisions(replica, links)
 
-    def _record_scanned(self, replica: str, links: Sequence[Link]) -> bool:
+    def _record_authors_and_decisions(self, replica: str, links: Sequence[Link]) -> bool:
         """Record the authors and trust decisions in `links`. Return whether any decision is new."""
         tables = self.view.tables
-        return trust.record_scanned_entries(
+        return trust.record_authors_and_decisions(
             tables.db, tables.space, tables.operators, replica, links
         )
 
@@ -348,7 +348,7 @@ class ViewUpdater:
         bookkeeping = self._get_bookkeeping()
         moves, scans = bookkeeping.moved, bookkeeping.scans
         copies = _ReappendedEntries(
-            moves, frozenset(moves.values()), self._choose_representatives(moved)
+            moves, frozenset(moves.values()), self._map_original_to_chosen_ids(moved)
         )
         wall_ms, logs = self._now_ms(), self.get_log_ends()
         has_new_decision = False
@@ -377,7 +377,7 @@ class ViewUpdater:
             has_new_decision = fold(cursor, copies) or has_new_decision
         return has_new_decision
 
-    def _choose_representatives(self, moved: Mapping[str, str]) -> dict[str, str]:
+    def _map_original_to_chosen_ids(self, moved: Mapping[str, str]) -> dict[str, str]:
         """Map each original id to the id of the one entry that represents it.
 
         That is the original itself if it is present, and otherwise one of its copies. There can be
@@ -428,7 +428,7 @@ class ViewUpdater:
                     seq=link.seq,
                     at=envelope.at,
                     by=envelope.by,
-                    body=resolve_references(body, copies.original_by_copy)
+                    body=map_references_to_original_ids(body, copies.original_by_copy)
                     if copies.original_by_copy
                     else body,
                 )
@@ -444,21 +444,25 @@ class ViewUpdater:
         scanned_head = (
             cursor.last_scan.head if cursor.last_scan else self.reader.get_initial_head(replica)
         )
-        is_blocked = cursor.is_waiting or cursor.admitted.seq >= limit
+        is_blocked = cursor.is_next_entry_in_future or cursor.admitted.seq >= limit
         wake_timestamp = (
-            cursor.last_scan.wake_timestamp if cursor.last_scan and cursor.is_waiting else 0
+            cursor.last_scan.wake_timestamp
+            if cursor.last_scan and cursor.is_next_entry_in_future
+            else 0
         )
         has_new_decision = False
         after = scanned_head if is_blocked else cursor.admitted
         for links in self.accepted.read_history_batches(replica, cursor.ends, cursor.limits, after):
             unscanned = links[max(0, scanned_head.seq + 1 - links[0].seq) :]
             if unscanned:
-                has_new_decision = self._record_scanned(replica, unscanned) or has_new_decision
+                has_new_decision = (
+                    self._record_authors_and_decisions(replica, unscanned) or has_new_decision
+                )
                 scanned_head = get_head_after(unscanned)
             if is_blocked:
                 continue
-            accepted_count = count_accepted(links, cursor.limits, cursor.wall_ms)
-            self._accept_links(replica, links[:accepted_count], copies)
+            accepted_count = count_accepted_entries(links, cursor.limits, cursor.wall_ms)
+            self._fold_links_and_advance_head(replica, links[:accepted_count], copies)
             is_blocked = accepted_count < len(links)
             if is_blocked and links[accepted_count].seq <= limit:
                 wake_timestamp = links[accepted_count].envelope.at
@@ -469,13 +473,15 @@ class ViewUpdater:
         """Fold the accepted entries of a forked log. Return whether any decision is new."""
         head, limit = cursor.admitted, cursor.limits.limit
         histories = self.reader.read_histories(cursor.replica)
-        new_decision_flags = [self._record_scanned(cursor.replica, links) for links in histories]
+        new_decision_flags = [
+            self._record_authors_and_decisions(cursor.replica, links) for links in histories
+        ]
         links, forked = resolve_fork(histories, cursor.limits.admits)
         if head.seq and [link.id for link in links[head.seq - 1 : head.seq]] != [head.id]:
             raise HistoryChangedError(cursor.replica)
         rest = links[head.seq :]
-        accepted_count = count_accepted(rest, cursor.limits, cursor.wall_ms)
-        self._accept_links(cursor.replica, rest[:accepted_count], copies)
+        accepted_count = count_accepted_entries(rest, cursor.limits, cursor.wall_ms)
+        self._fold_links_and_advance_head(cursor.replica, rest[:accepted_count], copies)
         is_waiting = accepted_count < len(rest) and rest[accepted_count].seq <= limit
         self._save_scan(
             cursor,
@@ -485,7 +491,7 @@ class ViewUpdater:
         )
         return any(new_decision_flags)
 
-    def _accept_links(
+    def _fold_links_and_advance_head(
         self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
     ) -> None:
         if links:
@@ -496,7 +502,7 @@ class ViewUpdater:
     def _save_scan(
         self, cursor: _LogCursor, head: Head, wake_timestamp: int, *, forked: bool = False
     ) -> None:
-        ends, limits = trust.encode_ends(cursor.ends), cursor.limits
+        ends, limits = trust.encode_log_ends(cursor.ends), cursor.limits
         scan = LogScan(
             head=head, ends=ends, limits=limits, wake_timestamp=wake_timestamp, forked=forked
         )

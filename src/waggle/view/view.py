@@ -26,7 +26,7 @@ from waggle.utils.ids import blake2b
 from waggle.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
-    defer_close,
+    keep_open_until_exit,
     translate_sqlite_error,
 )
 from waggle.view import fast_read, trust
@@ -134,7 +134,7 @@ class Fold(Protocol):
         """The SQL that creates its tables. Each statement ends with a semicolon at a line's end."""
 
     @property
-    def digests(self) -> Mapping[str, str]:
+    def digest_queries_by_table(self) -> Mapping[str, str]:
         """For each table, a SELECT of its rows in a fixed order, without interned numbers."""
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -170,8 +170,8 @@ class LazyFold:
         return self.loaded_fold.schema
 
     @property
-    def digests(self) -> Mapping[str, str]:
-        return self.loaded_fold.digests
+    def digest_queries_by_table(self) -> Mapping[str, str]:
+        return self.loaded_fold.digest_queries_by_table
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         self.loaded_fold.apply(tables, entries)
@@ -282,9 +282,9 @@ class View:
     def close(self) -> None:
         self.db.close()
 
-    def defer_close(self) -> None:
+    def keep_open_until_exit(self) -> None:
         """Leave the file open until the process exits."""
-        defer_close(self.db, self.path)
+        keep_open_until_exit(self.db, self.path)
 
     @contextmanager
     def transaction(self) -> Iterator[Tables]:
@@ -310,7 +310,7 @@ class View:
             raise translate_sqlite_error(error, self.path) from error
 
     def get_accepted_heads(self) -> dict[str, Head]:
-        rows = fast_read.read_accepted_vector(self.db)
+        rows = fast_read.iter_accepted_heads(self.db)
         return {
             replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
         }
@@ -355,7 +355,7 @@ class View:
         try:
             self._apply_folds(entries)
         except Exception as error:
-            if _is_caused_by_entry(error):
+            if _is_error_caused_by_entry(error):
                 raise FaultyEntryError from error
             raise
 
@@ -369,7 +369,7 @@ class View:
         try:
             self._apply_folds(entries)
         except Exception as error:
-            if not _is_caused_by_entry(error):
+            if not _is_error_caused_by_entry(error):
                 raise  # rolls back the whole transaction, leaving the view unchanged
             self.db.execute("ROLLBACK TO batch")
             self.tables.clear_intern_cache()
@@ -387,7 +387,7 @@ class View:
         row = (replica, seq, kind, reason)
         self.db.execute("INSERT OR IGNORE INTO skipped VALUES(?,?,?,?)", row)
 
-    def get_skipped(self, replica: str) -> dict[int, str]:
+    def get_skip_reasons_by_seq(self, replica: str) -> dict[int, str]:
         """Return the reason for each skipped entry of a log, by seq."""
         rows = self.db.execute("SELECT seq, reason FROM skipped WHERE replica=?", (replica,))
         return dict(rows.fetchall())
@@ -408,7 +408,9 @@ class View:
         hasher = blake2b(digest_size=16)
         queries = dict(_DIGEST_QUERIES)
         for fold in self.folds:
-            queries.update({f"{fold.name}.{name}": sql for name, sql in fold.digests.items()})
+            queries.update(
+                {f"{fold.name}.{name}": sql for name, sql in fold.digest_queries_by_table.items()}
+            )
         for name, sql in sorted(queries.items()):
             hasher.update(f"\n{name}\n".encode())
             for row in self.db.execute(sql):
@@ -464,14 +466,14 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
     )
 
 
-def get_fold_progress(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
+def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
     """Return the last folded seq of a log, and the number of faulty entries in the view."""
-    seqs = {log_replica: seq for log_replica, seq, _, _ in fast_read.read_accepted_vector(db)}
+    seqs = {log_replica: seq for log_replica, seq, _, _ in fast_read.iter_accepted_heads(db)}
     (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
     return seqs.get(replica, 0), faulty_count
 
 
-def _is_caused_by_entry(error: Exception) -> bool:
+def _is_error_caused_by_entry(error: Exception) -> bool:
     """Return whether a fold failed because of an entry rather than the storage."""
     if isinstance(error, sqlite3.Error):
         name = getattr(error, "sqlite_errorname", None) or ""

@@ -32,7 +32,7 @@ PAGES: dict[str, Page] = {
     "/task/{task}": compare_page.build_task_page,
     "/race/{task}": race_page.build_race_page,
     "/transcript/{task}/{slot}": race_page.build_transcript_page,
-    "/changes/{task}/{slot}": race_page.build_changes_page,
+    "/changes/{task}/{slot}": race_page.build_checkpoint_diff_page,
     "/agents": pages.build_agents_page,
     "/facts": pages.build_facts_page,
     "/log": pages.build_log_page,
@@ -55,7 +55,7 @@ def create_app(site: Site) -> Starlette:
             Route(path, _create_endpoint(site, page), methods=["GET"])
             for path, page in PAGES.items()
         ),
-        Route("/do/{name:path}", _handle_form, methods=["POST"]),
+        Route("/do/{name:path}", _submit_form_and_redirect, methods=["POST"]),
         Route("/live", live_updates.stream_events, methods=["GET"]),
         Mount("/static", static),
     ]
@@ -69,7 +69,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
     def handle_request(request: Request) -> Response:
         # Read the actions before the data. Otherwise an action that ends in between would be shown
         # as finished on a page that lacks its result, and that page would not reload.
-        actions = site.actions.list_visible(request.query_params.get("action", ""))
+        actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
         with site.open_context() as context:
             page_request = PageRequest(
                 path=request.path_params,
@@ -102,7 +102,7 @@ def _build_error_view(error: WaggleError) -> PageView:
     )
 
 
-async def _handle_form(request: Request) -> Response:
+async def _submit_form_and_redirect(request: Request) -> Response:
     """Run a form's command, then redirect to the page that submitted it."""
     site: Site = request.app.state.site
     data = b""

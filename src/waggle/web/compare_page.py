@@ -102,7 +102,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     if not outcome.places:
         return _build_page_without_candidates(context, task, _find_agent_question(request, task))
     groups = _group_identical_candidates(outcome)
-    names_hidden = request.get_query("names") == "no"
+    names_hidden = request.get_query_param("names") == "no"
     if names_hidden:
         groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
     columns = result_matrix.build_columns(_iter_test_outcomes(context, groups), len(groups))
@@ -139,7 +139,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "comparison": comparison,
             "chosen": chosen,
             "compared": diff,
-            "anchor_id": request.get_query("at"),
+            "anchor_id": request.get_query_param("at"),
             "anchor": _parse_comment_anchor(request, diff),
             "question": None if names_hidden else _find_tiebreak_question(request, task),
             "agent_question": "" if names_hidden else _find_agent_question(request, task),
@@ -205,7 +205,7 @@ def _build_candidate_rows(
                 lines=size_labels[n],
                 visible=PassCount(*visible) if visible else fallback_counts[0],
                 hidden=PassCount(*hidden) if hidden else fallback_counts[1],
-                flags=tuple(_iter_candidate_flags(first, run)),
+                flags=tuple(_iter_candidate_warnings(first, run)),
                 rank=n + 1,
                 confidence=first.confidence,
                 ups=sum(votes.ups for place in group for votes in place.candidate.votes),
@@ -235,7 +235,7 @@ def _decode_candidate_text(candidate: Standing) -> str:
     return content if isinstance(content, str) else "\n".join(content or ())
 
 
-def _iter_candidate_flags(candidate: Standing, run: Run | None) -> Iterator[str]:
+def _iter_candidate_warnings(candidate: Standing, run: Run | None) -> Iterator[str]:
     if candidate.rejected is not None:
         yield "rejected"
     if candidate.checks.cheated_test:
@@ -260,7 +260,7 @@ def _read_logged_pass_counts(
     trusted = get_trusted_replicas(db, context.space.replica)
     task_candidates = candidates.list_for_task(db, task.id, trusted)
     ids = {candidate.number: candidate.fields[0] for candidate in task_candidates}
-    checks_by_number = checks.read_checks_by_others(
+    checks_by_number = checks.read_non_author_checks(
         db, {candidate.number: candidate.author for candidate in task_candidates}
     )
     return {
@@ -300,7 +300,7 @@ def _format_change_sizes(context: Context, ranked: Sequence[Standing]) -> list[s
         is_cached = (common_dir, candidate.base, candidate.commit) in _LINE_COUNT_CACHE
         if candidate.commit is None or is_cached or candidate.size >= LINES_BYTES_MAX:
             continue
-        if context.space.objects.is_readable(candidate.commit):
+        if context.space.objects.is_object_readable(candidate.commit):
             commits_by_base.setdefault(candidate.base, []).append(candidate.commit)
     for base, commits in commits_by_base.items():
         for commit, (added, removed) in count_changed_lines(
@@ -384,13 +384,15 @@ def _find_best_challenger(
     eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
     if not eligible:
         return Comparison(leader=0, challenger=1 if len(groups) > 1 else None)
-    extra_passes = {n: len(result_matrix.find_extra_passes(columns, n, 0)) for n in eligible}
+    extra_passes = {
+        n: len(result_matrix.find_tests_only_row_passes(columns, n, 0)) for n in eligible
+    }
     challenger = max(eligible, key=lambda n: (extra_passes[n], -n))
     return Comparison(
         leader=0,
         challenger=challenger,
         more=extra_passes[challenger],
-        fewer=len(result_matrix.find_extra_passes(columns, 0, challenger)),
+        fewer=len(result_matrix.find_tests_only_row_passes(columns, 0, challenger)),
     )
 
 
@@ -443,7 +445,9 @@ def _list_opinions(context: Context, groups: Sequence[Sequence[Place]]) -> list[
             is_for=opinion.score > 50,
             reason=opinion.reason,
         )
-        for opinion in votes.list_opinions(context.space.refresh_view(), names)[:OPINIONS_MAX]
+        for opinion in votes.list_votes_with_reasons(context.space.refresh_view(), names)[
+            :OPINIONS_MAX
+        ]
     ]
 
 
@@ -465,7 +469,7 @@ def _find_applied_author(context: Context, task: Task) -> str | None:
     if context.repository.work_tree is None:
         return None
     with undo_log.lock_undo_log(context.repository) as records_dir:
-        record = undo_log.find_latest_record(records_dir, task.id, None)
+        record = undo_log.find_latest_record_dir(records_dir, task.id, None)
         return undo_log.read_record(record).author if record else None
 
 
@@ -478,7 +482,7 @@ def _select_rows_to_compare(
     """Return the rows to show side by side: those requested, or the leader and challenger."""
     indexes = []
     for name, default in (("a", comparison.leader), ("b", comparison.challenger)):
-        prefix = request.get_query(name)
+        prefix = request.get_query_param(name)
         matches = (n for n, row in enumerate(rows) if prefix and row.id.startswith(prefix))
         indexes.append(next(matches, default))
     if indexes[0] == indexes[1]:
@@ -502,7 +506,9 @@ def _build_side_by_side(
             context.repository.common_dir,
             left.base if {row.base for row in pair} == {left.base} else task.body.base,
             (left.commit or "", right.commit if right else None),
-            file=request.get_query_int("file", 0, 10**6) if request.get_query("file") else None,
+            file=request.get_query_int("file", 0, 10**6)
+            if request.get_query_param("file")
+            else None,
             part=request.get_query_int("part", 0, 10**6),
         )
     except WaggleError as error:
@@ -528,7 +534,7 @@ def _parse_comment_anchor(
     request: PageRequest, diff: SideBySide | str | None
 ) -> CommentAnchor | None:
     """Parse the `at` query parameter: a file index, a side and a line number."""
-    match = _LINE_REFERENCE.fullmatch(request.get_query("at"))
+    match = _LINE_REFERENCE.fullmatch(request.get_query_param("at"))
     if match is None or not isinstance(diff, SideBySide):
         return None
     side = "lr".index(match[2])

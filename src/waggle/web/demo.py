@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
-from waggle.commands.landing.output import format_branch
-from waggle.commands.race.demo import build_agent_command, prepare_demo
+from waggle.commands.landing.output import format_branch_status
+from waggle.commands.race.demo import build_agent_command, create_demo_project_and_request
 from waggle.commands.race.output import RaceResult, format_race
 from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
@@ -39,7 +39,7 @@ _CONFLICTING_FACTS = {
 
 def prepare_web_demo(context: Context) -> tuple[Context, Callable[[Site], None]]:
     """Create the demo project. Return its context and a function that starts its race."""
-    demo_context, race_request = prepare_demo(context, None)
+    demo_context, race_request = create_demo_project_and_request(context, None)
     ensure_store(demo_context)
     operator_key.load_private_key(demo_context.environ, lambda _question: DEMO_PASSPHRASE)
     context.emit("demo", f"the operator passphrase for this demo is {DEMO_PASSPHRASE!r}")
@@ -67,4 +67,4 @@ def _run_demo(context: Context, race_request: RaceRequest) -> Sequence[str]:
         timeout=race_request.timeout,
         readable=race_request.readable,
     )
-    return [*race_summary, *format_branch(work(context, request).branch)]
+    return [*race_summary, *format_branch_status(work(context, request).branch)]

@@ -67,7 +67,7 @@ class AlignedRow(Struct, frozen=True):
     """Whether this is the first row or follows omitted lines."""
 
     @property
-    def changed_count(self) -> int:
+    def changed_line_count(self) -> int:
         """The number of changed lines in this row."""
         return sum(cell.kind in {"gone", "new"} for cell in (self.left, self.right))
 

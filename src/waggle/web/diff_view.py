@@ -192,7 +192,7 @@ def build_side_by_side(
     pairs = [(sides[0].get(path), sides[1].get(path)) for path in paths]
     sensitive = _find_sensitive_files(git_dir, base, commits)
     files = [_build_compared_file(pair, sensitive) for pair in pairs]
-    files.sort(key=_estimate_review_effort, reverse=True)
+    files.sort(key=_compute_review_priority_key, reverse=True)
     files = [replace(item, n=n) for n, item in enumerate(files)]
     if file is not None:
         skip, max_lines = part * PART_LINES, PART_LINES
@@ -227,7 +227,7 @@ def _find_sensitive_files(
     return {item.path: item.why for sensitive_files in per_commit for item in sensitive_files}
 
 
-def _estimate_review_effort(file: ComparedFile) -> tuple[bool, bool, float]:
+def _compute_review_priority_key(file: ComparedFile) -> tuple[bool, bool, float]:
     """Return a sort key that ranks tool configuration highest and generated files lowest."""
     weight = (
         0.001
@@ -301,7 +301,7 @@ def _render_file(
             break
         if seen >= skip:
             rows.append(row)
-        seen += row.changed_count
+        seen += row.changed_line_count
     hunks: list[list[AlignedRow]] = []
     for row in rows:
         if row.starts_hunk or not hunks:

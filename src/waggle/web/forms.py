@@ -84,7 +84,7 @@ class ActionRunner:
         with self._lock:
             return [action for action in self._actions.values() if action.status == "running"]
 
-    def list_visible(self, recent_key: str) -> list[Action]:
+    def list_running_and_recent(self, recent_key: str) -> list[Action]:
         """Return copies of the running actions and of the action whose key is `recent_key`."""
         with self._lock:
             return [

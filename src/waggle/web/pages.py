@@ -20,7 +20,7 @@ from waggle.commands.status.attention import Needs
 from waggle.commands.tasks.listing import task_list
 from waggle.commands.worker.summary import DAY_MS, Morning, build_queue_summary
 from waggle.log.entry import format_writer
-from waggle.ranking.track_records import JudgedCandidate, list_judged_candidates
+from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
@@ -46,7 +46,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
     """Build the overview: problems, pending decisions, work in progress and finished tasks."""
     summary = build_queue_summary(context)
     now_ms = context.runtime.now_ms()
-    last_visit_ms = _record_visit(context, now_ms)
+    last_visit_ms = _swap_last_visit_time(context, now_ms)
     ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
     begin_ms = min(
         (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
@@ -101,7 +101,7 @@ class Visits(Struct, frozen=True):
     before_ms: int = 0
 
 
-def _record_visit(context: Context, now_ms: int) -> int:
+def _swap_last_visit_time(context: Context, now_ms: int) -> int:
     """Record this visit and return the time of the previous one, or 0 if there was none."""
     path = os.path.join(context.space.store_dir, _VISITS_FILE)
     visits = read_cache_file(path, Visits) or Visits()
@@ -124,7 +124,7 @@ def _format_headline(attention: Needs, summary: Morning | None) -> str:
         wrong = f"{count} problem{'s need' if count != 1 else ' needs'} attention"
         return f"{commits}. {wrong}." if ready else f"{wrong}."
     if summary and (summary.for_you or summary.questions):
-        return _format_decisions(summary)
+        return _summarize_pending_decisions(summary)
     if ready:
         return f"{commits} to land."
     if attention.waits:
@@ -133,7 +133,7 @@ def _format_headline(attention: Needs, summary: Morning | None) -> str:
     return "Nothing needs your attention."
 
 
-def _format_decisions(summary: Morning) -> str:
+def _summarize_pending_decisions(summary: Morning) -> str:
     """Summarize the pending reviews and questions, and the commits that are ready to land."""
     counts = (
         (len(summary.for_you), "candidate", "to review"),
@@ -205,7 +205,7 @@ def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[st
 def build_task_board_page(context: Context, request: PageRequest) -> PageView:
     """Build the task board, with all tasks grouped by state."""
     columns: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
-    query = request.get_query("find").casefold()
+    query = request.get_query_param("find").casefold()
     for state, task, title, detail in _iter_task_states(context, request):
         if query in title.casefold():
             columns.setdefault(state, []).append(TaskCard(task, title, detail))
@@ -213,7 +213,11 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
         template="tasks.html",
         title="Tasks",
         nav="tasks",
-        values={"columns": columns, "cards_max": CARDS_MAX, "find": request.get_query("find")},
+        values={
+            "columns": columns,
+            "cards_max": CARDS_MAX,
+            "find": request.get_query_param("find"),
+        },
     )
 
 
@@ -266,7 +270,7 @@ def _build_dependency_tree(
         return BranchNode(
             entry=entry,
             size=_format_change_size(context, entry) if is_sized else "",
-            replacement=_find_runner_up(context, entry) if is_sized else "",
+            replacement=_find_runner_up_author(context, entry) if is_sized else "",
             dependents=dependents,
             dependent_count=len(dependents) + sum(other.dependent_count for other in dependents),
             other_dependencies=[titles[other] for other in entry.stands_on[1:]],
@@ -276,12 +280,12 @@ def _build_dependency_tree(
 
 
 def _format_change_size(context: Context, entry: TaskStanding) -> str:
-    if entry.commit is None or not context.space.objects.is_readable(entry.commit):
+    if entry.commit is None or not context.space.objects.is_object_readable(entry.commit):
         return ""
     return format_change_size(context.repository, entry.base, entry.commit).partition(", ")[2]
 
 
-def _find_runner_up(context: Context, entry: TaskStanding) -> str:
+def _find_runner_up_author(context: Context, entry: TaskStanding) -> str:
     """Return the author of the task's next best candidate, or an empty string."""
     places = [
         place.candidate for place in leaderboard.rank_candidates(context.space, entry.task).places
@@ -314,7 +318,7 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page of devices and agents, comparing stated confidence with accuracy."""
     db = context.space.refresh_view()
     groups: dict[str, list[JudgedCandidate]] = {}
-    for item in list_judged_candidates(db, get_trusted_replicas(db, context.space.replica)):
+    for item in list_recent_candidate_outcomes(db, get_trusted_replicas(db, context.space.replica)):
         name = format_writer(item.author, context.space.replica).partition(".")[0]
         groups.setdefault(name, []).append(item)
     records = [_summarize_track_record(name, judged) for name, judged in groups.items()]
@@ -344,14 +348,14 @@ def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> Age
 
 def build_facts_page(context: Context, request: PageRequest) -> PageView:
     """Build the fact search page, with conflicting facts first."""
-    terms = request.get_query("find").split()
+    terms = request.get_query_param("find").split()
     hits = fact_search(context, tuple(terms), limit=ROWS_MAX).hits if terms else None
     return PageView(
         template="facts.html",
         title="Facts",
         nav="facts",
         values={
-            "find": request.get_query("find"),
+            "find": request.get_query_param("find"),
             "hits": hits,
             "conflicts": fact_conflicts(context),
         },
@@ -360,7 +364,7 @@ def build_facts_page(context: Context, request: PageRequest) -> PageView:
 
 def build_log_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the newest log entries, filtered by the search text."""
-    query = request.get_query("find").casefold()
+    query = request.get_query_param("find").casefold()
     entries = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
     shown = [
         entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
@@ -370,7 +374,7 @@ def build_log_page(context: Context, request: PageRequest) -> PageView:
         title="Log",
         nav="log",
         values={
-            "find": request.get_query("find"),
+            "find": request.get_query_param("find"),
             "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
         },
     )

@@ -117,7 +117,7 @@ def _find_checkpointed_slots(context: Context, task: Task, local_runs: Sequence[
 
 def build_transcript_page(context: Context, request: PageRequest) -> PageView:
     """Build the transcript page of one agent in a race."""
-    task, query = context.resolve_task(request.path["task"]), request.get_query("find")
+    task, query = context.resolve_task(request.path["task"]), request.get_query_param("find")
     begin = request.get_query_int("from", 0, NUMBER_MAX) or None
     excerpt = transcript(
         context, task.id, request.path["slot"], find=query, from_=begin, limit=PAGE_BYTES
@@ -153,7 +153,7 @@ def _split_at_matches(text: str, find: str) -> list[str]:
 # --- an agent's changes so far -------------------------------------------------------------------
 
 
-def build_changes_page(context: Context, request: PageRequest) -> PageView:
+def build_checkpoint_diff_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an agent's changes at its last checkpoint."""
     task, slot = context.resolve_task(request.path["task"]), request.path["slot"]
     db = context.space.refresh_view()
@@ -174,7 +174,11 @@ def build_changes_page(context: Context, request: PageRequest) -> PageView:
         commit = checkpoint.commit
         saved_at = format_local_time(timestamp_to_millis(checkpoint.at))
         caption = f"as of {saved_at}, checkpoint {checkpoint.n}"
-        file = request.get_query_int("file", 0, NUMBER_MAX) if request.get_query("file") else None
+        file = (
+            request.get_query_int("file", 0, NUMBER_MAX)
+            if request.get_query_param("file")
+            else None
+        )
         diff = diff_view.build_side_by_side(
             context.repository.common_dir,
             run.base or task.body.base,

@@ -58,7 +58,7 @@ class Column(Struct, frozen=True, kw_only=True):
         return self.states.count(PASSES) + self.states.count(FIXED)
 
     @property
-    def discrimination(self) -> int:
+    def discrimination_score(self) -> int:
         """How well the test distinguishes candidates: the smaller of its pass and fail counts."""
         return min(self.pass_count, len(self.states) - self.pass_count)
 
@@ -160,8 +160,8 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
     shown = all_columns
     if len(all_columns) > TESTS_MAX:
         discriminating = sorted(
-            (column for column in all_columns if column.discrimination),
-            key=lambda column: -column.discrimination,
+            (column for column in all_columns if column.discrimination_score),
+            key=lambda column: -column.discrimination_score,
         )
         kept = {id(column) for column in discriminating[:TESTS_MAX]}
         shown = [column for column in all_columns if id(column) in kept]
@@ -222,7 +222,9 @@ def count_passing(
     )
 
 
-def find_extra_passes(all_columns: Iterable[Column], row: int, other_row: int) -> list[Column]:
+def find_tests_only_row_passes(
+    all_columns: Iterable[Column], row: int, other_row: int
+) -> list[Column]:
     """Return the tests that the candidate in `row` passes and the one in `other_row` fails."""
     return [
         column

@@ -29,14 +29,14 @@ class PageClosed(Model, frozen=True, kw_only=True):
     """The URL that it served."""
 
 
-def _format_closed(_result: PageClosed) -> Iterator[str]:
+def _format_shutdown_message(_result: PageClosed) -> Iterator[str]:
     yield "The web UI has stopped. All commands work without it."
 
 
 @operation(
     "web",
     example="waggle web",
-    show=_format_closed,
+    show=_format_shutdown_message,
     progress_style="events",
     race_refusal="the web UI is only for the operator",
 )
@@ -61,7 +61,7 @@ def web(
         context, on_start = prepare_web_demo(context)
     ensure_store(context)
     if not demo:
-        _offer_key_passphrase(context)
+        _prompt_to_set_key_passphrase(context)
     listener = _open_listener(port)
     secret = context.runtime.entropy(16).hex()
     url = f"http://127.0.0.1:{listener.getsockname()[1]}/{secret}/"
@@ -70,7 +70,7 @@ def web(
     return PageClosed(link=url)
 
 
-def _offer_key_passphrase(context: Context) -> None:
+def _prompt_to_set_key_passphrase(context: Context) -> None:
     """Prompt on the terminal for a passphrase if the operator key does not have one."""
     with contextlib.suppress(WaggleError):  # without one, the UI works but cannot sign
         if context.interactive and not operator_key.has_passphrase(context.environ):

@@ -43,13 +43,13 @@ class PageRequest(Struct, frozen=True, kw_only=True):
     query: Mapping[str, str]
     needs: Needs
 
-    def get_query(self, name: str, default: str = "") -> str:
+    def get_query_param(self, name: str, default: str = "") -> str:
         """Return a query parameter, or `default` if it is absent."""
         return self.query.get(name, default)
 
     def get_query_int(self, name: str, default: int, maximum: int) -> int:
         """Return a non-negative query parameter capped at `maximum`, or `default` if invalid."""
-        text = self.get_query(name)
+        text = self.get_query_param(name)
         return min(int(text), maximum) if text.isdecimal() and text.isascii() else default
 
 
@@ -84,18 +84,18 @@ class Site:
             loader=jinja2.FileSystemLoader(os.path.join(WEB_DIR, "templates")),
             autoescape=True,
             undefined=jinja2.StrictUndefined,
-            finalize=_finalize_template_value,
+            finalize=_reveal_invisible_characters,
             trim_blocks=True,
             lstrip_blocks=True,
         )
         self._templates.filters.update(short=shorten_id, writer_name=self._format_writer_name)
         self._templates.globals.update(
-            root=self.root, project=self.name, fresh_key=self._generate_form_key
+            root=self.root, project=self.name, fresh_key=self._generate_idempotency_key
         )
         self._templates.globals.update(
             verdict_label=verdict_text.format_label,
             verdict_reason=verdict_text.format_reason,
-            verdict_caveat=verdict_text.format_caveat,
+            verdict_caveat=verdict_text.format_unverified_warning,
             verdict_evidence=verdict_text.format_evidence,
             verdict_counts=verdict_text.format_counts,
         )
@@ -113,7 +113,7 @@ class Site:
     def _format_writer_name(self, writer: str) -> str:
         return format_writer(writer, self.replica)
 
-    def _generate_form_key(self) -> str:
+    def _generate_idempotency_key(self) -> str:
         """Return a new idempotency key, so that a form that is submitted twice runs once."""
         return self._context.runtime.entropy(12).hex()
 
@@ -134,13 +134,13 @@ class Site:
             key=key,
         )
         with self.space.stored() as local_space:
-            context.borrow_space(local_space)
+            context.use_already_open_space(local_space)
             yield context
 
     def get_attention_items(self, context: Context) -> Needs:
         """Return what needs the operator's attention, cached until a change or for 5 seconds."""
         context.space.refresh_view()
-        status_version = status_cache.read_version(context.space.store_dir)
+        status_version = status_cache.read_change_token(context.space.store_dir)
         cache_key = (
             dict(context.space.view.get_accepted_heads()),
             status_version,
@@ -149,7 +149,7 @@ class Site:
         with self._lock:
             if system.now_ms() > self._ledger_polled_ms + LEDGER_POLL_MS:
                 self._ledger_polled_ms = system.now_ms()
-                threading.Thread(target=self._poll_ledger, daemon=True).start()
+                threading.Thread(target=self._load_in_doubt_effects, daemon=True).start()
             if self._attention_cache is None or self._attention_cache[0] != cache_key:
                 self._attention_cache = (
                     cache_key,
@@ -157,7 +157,7 @@ class Site:
                 )
             return self._attention_cache[1]
 
-    def _poll_ledger(self) -> None:
+    def _load_in_doubt_effects(self) -> None:
         """Load the effects that are in doubt. Runs in a thread, as the ledger may be remote."""
         with self.open_context() as context:
             self._in_doubt_effects = list_effects_in_doubt(context)
@@ -182,7 +182,7 @@ def count_accepted_entries(heads: Mapping[str, Head]) -> int:
     return sum(head.seq for head in heads.values())
 
 
-def _finalize_template_value(value: object) -> object:
+def _reveal_invisible_characters(value: object) -> object:
     """Prepare a value for output, making the invisible characters in untrusted text visible."""
     if value is None:
         return ""

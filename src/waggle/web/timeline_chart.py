@@ -115,7 +115,8 @@ class _Chart:
             "works": draw_phase("works"),
             "tested": draw_phase("tested", 20, 80),
             "steps": "".join(
-                self._draw_progress_steps(lane, lane_phase) for lane_phase in lane.work_phases
+                self._draw_progress_steps(lane, lane_phase)
+                for lane_phase in lane.agent_running_phases
             ),
             "saved": "".join(
                 f"M{self.format_x(checkpoint.at_ms)} {HEIGHT}v-12" for checkpoint in lane.saved

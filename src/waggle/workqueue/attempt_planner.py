@@ -161,7 +161,7 @@ class AttemptPlanner:
         with_prices = [item for item in choices if clients.abbreviate_home(item) in order]
         if with_prices:
             return min(with_prices, key=lambda item: order.index(clients.abbreviate_home(item)))
-        return self.choose_random(choices)
+        return self.choose_random_element(choices)
 
     def _find_change_to_continue(
         self, snapshot: Snapshot, earlier_attempts: Sequence[Attempt], failures: int
@@ -173,7 +173,7 @@ class AttemptPlanner:
         if last.outcome in {"paused", "running"}:
             if last.checkpoint is None or last.worked_ms < RESUME_WORK_MS_MIN:
                 return None
-            if not self._space.objects.is_readable(last.checkpoint):
+            if not self._space.objects.is_object_readable(last.checkpoint):
                 return None
             git = commits.open_common_git(self._space.repository)
             return git.run_text("rev-parse", f"{last.checkpoint}^"), last.checkpoint
@@ -189,7 +189,7 @@ class AttemptPlanner:
         best = max(failed, key=lambda item: item.at, default=None)
         return (best.base, best.commit) if best and 0 < failures < FRESH_START_FAILURES else None
 
-    def choose_random(self, choices: Sequence[T]) -> T:
+    def choose_random_element(self, choices: Sequence[T]) -> T:
         """Return a random element of `choices`."""
         return choices[self._random_below(len(choices))]
 

@@ -16,8 +16,8 @@ from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOp
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event
 from waggle.agents.instructions import build_instructions
-from waggle.agents.resume import plan_resumption
-from waggle.agents.run_planning import plan_next_run
+from waggle.agents.resume import build_resume_prompt_and_work
+from waggle.agents.run_planning import build_next_run_plan
 from waggle.agents.sessions import EarlierWork
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
@@ -35,7 +35,7 @@ from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runner import TestEnvironment
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.cleanup import TASK_DIR_CHARS
-from waggle.workqueue.commit_hooks import describe_commit_rules
+from waggle.workqueue.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.delivery import Delivery, DeliveryContext
 from waggle.workqueue.model import AttemptPlan
 
@@ -138,7 +138,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             earlier=earlier,
         )
         try:
-            tree = await attempt.prepare_worktree()
+            tree = await attempt.get_or_create_worktree()
             await attempt.execute(tree)
         except asyncio.CancelledError:
             # Its progress is checkpointed, so any free agent can continue from there.
@@ -153,14 +153,14 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     ) -> tuple[str, EarlierWork | None]:
         """Return the agent's prompt, and the conversation that it resumes after an answer."""
         commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
-        commit_rules = describe_commit_rules(self.space.repository)
+        commit_rules = build_commit_hook_prompt_hint(self.space.repository)
         instructions = build_instructions(plan.agent, commands, commit_rules)
         prompt = (
             f"{prompts.load_prompt_with_note(self.space, task)}{plan.extra_prompt}{instructions}"
         )
         if plan.answered is None:
             return prompt, None
-        return plan_resumption(self.space, task, run, plan.answered, prompt)
+        return build_resume_prompt_and_work(self.space, task, run, plan.answered, prompt)
 
     def _build_listener(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
         """Return a listener that adds what an attempt starts from, and the verdict at its end."""
@@ -170,7 +170,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         description = description or ("continuing with your answer" if plan.answered else "")
         description = description or (
-            "continuing from earlier progress" if plan.initial_change else ""
+            "continuing an earlier attempt" if plan.initial_change else ""
         )
 
         def listen(event: Event) -> None:
@@ -229,7 +229,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         return None
 
     def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:
-        run_plan = plan_next_run(self.space, task.id, plan.agent)
+        run_plan = build_next_run_plan(self.space, task.id, plan.agent)
         body = replace(run_plan, base=plan.base, on=plan.based_on, refits=plan.rebases)
         self.space.append(Draft(body=body), self.by)
         local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
@@ -240,7 +240,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         if change is None:
             return None
         try:
-            changes = self.merge_cache.open_tree(base).merge(*change)
+            changes = self.merge_cache.create_memory_tree(base).merge(*change)
         except WaggleError:  # the earlier change is damaged, so the agent starts from scratch
             return None
         if isinstance(changes, MergeConflict) or not changes:

@@ -14,7 +14,7 @@ from waggle.workqueue.branch import Branch
 from waggle.workqueue.model import QueuedCandidate, QueueState
 
 
-def resolve_blame(queue_state: QueueState, external_commit: str) -> QueueState:
+def mark_blamed_candidates(queue_state: QueueState, external_commit: str) -> QueueState:
     """Return `queue_state` with `breaks` set on each candidate whose failure still applies.
 
     A failure belongs to the tree that it was seen on. It expires when the operator approves the
@@ -26,7 +26,7 @@ def resolve_blame(queue_state: QueueState, external_commit: str) -> QueueState:
 
     def still_breaks(queued: QueuedCandidate) -> bool:
         blame = queued.blame
-        if blame is None or queued.approved_after_blame or blame.onto != external_commit:
+        if blame is None or queued.is_approved_after_blame or blame.onto != external_commit:
             return False
         return not any(
             other.at < blame.at and other.rejected_at > timestamp_to_millis(blame.at)
@@ -40,7 +40,7 @@ def resolve_blame(queue_state: QueueState, external_commit: str) -> QueueState:
     return replace(queue_state, candidates=candidates)
 
 
-def apply_test_count_guard(
+def fail_trees_with_too_few_tests(
     queue_state: QueueState, branch: Branch, trees: Sequence[str]
 ) -> QueueState:
     """Return `queue_state` with the trees of `branch` that run too few tests marked as failing.
@@ -53,7 +53,10 @@ def apply_test_count_guard(
     shortfalls: dict[str, str] = {}
     for placed, tree in zip(branch.commits, trees[1:], strict=True):
         candidates = [placed.candidate] if placed.candidate else branch.reverted
-        changes = [_get_count_change(queue_state.candidates[candidate]) for candidate in candidates]
+        changes = [
+            _get_promised_test_count_change(queue_state.candidates[candidate])
+            for candidate in candidates
+        ]
         # Reverting a candidate without a verdict may remove tests that nobody has counted.
         is_uncounted = not placed.candidate and not all(
             queue_state.candidates[candidate].verdict for candidate in candidates
@@ -72,11 +75,14 @@ def apply_test_count_guard(
     )
 
 
-def find_shortfall(
+def explain_test_count_shortfall(
     queue_state: QueueState, target_tree: str, tree: str, candidates: Sequence[str]
 ) -> str:
     """Describe how `tree`, the target plus `candidates`, runs too few tests; "" if it does not."""
-    changes = [_get_count_change(queue_state.candidates[candidate]) for candidate in candidates]
+    changes = [
+        _get_promised_test_count_change(queue_state.candidates[candidate])
+        for candidate in candidates
+    ]
     if None in changes:
         return ""
     return _describe_shortfall(queue_state, target_tree, tree, sum(filter(None, changes)))
@@ -93,6 +99,6 @@ def _describe_shortfall(
     return ""
 
 
-def _get_count_change(queued: QueuedCandidate) -> int | None:
+def _get_promised_test_count_change(queued: QueuedCandidate) -> int | None:
     """Return how many tests a candidate promises to add; None if it promises nothing."""
-    return None if queued.approved_after_blame else queued.promised_tests
+    return None if queued.is_approved_after_blame else queued.promised_tests

@@ -80,12 +80,14 @@ def build_branches(
     """
     on_target = [item for item in history if item in queue_state.candidates]
     mergeable = [
-        item for item in queue_state.candidates.values() if item.is_eligible or item.awaits_review
+        item
+        for item in queue_state.candidates.values()
+        if item.is_eligible_for_branch or item.awaits_review
     ]
     merge_cache.prefetch_diffs([(onto, item.base) for item in mergeable])
     merge_cache.prefetch_diffs([(item.base, item.commit) for item in mergeable])
     builder = _BranchBuilder(merge_cache, queue_state, onto, on_target)
-    return builder.build_next(), builder.build_review()
+    return builder.build_integration_branch(), builder.build_review_branch()
 
 
 class _BranchBuilder:
@@ -96,7 +98,7 @@ class _BranchBuilder:
         self.queue_state = queue_state
         self.onto = onto
         self.on_target = on_target
-        self.tree = merge_cache.open_tree(onto)
+        self.tree = merge_cache.create_memory_tree(onto)
         self.commits: list[BranchCommit] = []
         self.candidate_by_task: dict[str, str] = {}
         self.excluded: dict[str, str] = {}
@@ -107,7 +109,7 @@ class _BranchBuilder:
         self.reverted: list[str] = []
         self.next_length: int | None = None
 
-    def build_next(self) -> Branch:
+    def build_integration_branch(self) -> Branch:
         kept, to_revert = self._partition_landed()
         if to_revert:
             kept, to_revert = self._revert_candidates(kept, to_revert)
@@ -123,7 +125,7 @@ class _BranchBuilder:
         self._merge_all(queue)
         return self._build_branch()
 
-    def build_review(self) -> Branch:
+    def build_review_branch(self) -> Branch:
         self.next_length = len(self.commits)
         self._merge_all(
             MergeOrder(self.queue_state, self.candidate_by_task, self.excluded, include_review=True)
@@ -159,7 +161,7 @@ class _BranchBuilder:
 
     def _merge_all(self, queue: MergeOrder) -> None:
         for candidate in queue:
-            changes = self._merge(candidate)
+            changes = self._merge_or_exclude_candidate(candidate)
             if changes is None:
                 continue
             self.candidate_by_task[candidate.task] = candidate.id
@@ -170,7 +172,9 @@ class _BranchBuilder:
                 self.commits.append(BranchCommit(new_commit=new_commit, candidate=candidate.id))
                 self._retry_conflicts(queue, candidate, changes)
 
-    def _merge(self, candidate: QueuedCandidate) -> tuple[PathChange, ...] | None:
+    def _merge_or_exclude_candidate(
+        self, candidate: QueuedCandidate
+    ) -> tuple[PathChange, ...] | None:
         """Merge `candidate` and return what that changed, or set it aside and return None."""
         if candidate.breaks:
             failing = candidate.blame.failing if candidate.blame else ()

@@ -50,7 +50,7 @@ class QueueTests:
 
     def has_result_for(self, onto: str) -> bool:
         """Return whether the result on the commit `onto` is known."""
-        return self.runner.find_result(onto) is not None
+        return self.runner.find_cached_result(onto) is not None
 
     async def with_extra_commands(self, commands: Sequence[str]) -> QueueTests:
         """Return these tests with a task's own `commands` added, with a baseline of their own."""
@@ -64,10 +64,10 @@ class QueueTests:
                     runner.space, runner.environments, combined, runner.directory, runner.timeout_s
                 )
             )
-        await self._extended[combined].set_baseline(self.onto)
+        await self._extended[combined].establish_baseline(self.onto)
         return self._extended[combined]
 
-    async def set_baseline(self, onto: str) -> TreeCheck:
+    async def establish_baseline(self, onto: str) -> TreeCheck:
         """Make the target's commit `onto` the baseline, and return the record of its tests.
 
         Raise `environment` if the tests cannot run there, and `failed` if its setup fails.
@@ -78,16 +78,18 @@ class QueueTests:
                 read_cache_file(count_path, int) or 0,
                 await self._run_baseline(onto),
             )
-            if _has_collapsed(previous_count, tested.suite):
+            if _has_test_count_collapsed(previous_count, tested.suite):
                 self.runner.forget_result(onto)
-                await self.runner.environments.discard(onto)
+                await self.runner.environments.invalidate_environment(onto)
                 tested = await self._run_baseline(onto)
             count = tested.suite.count_tests()
             write_cache_file(count_path, b"%d" % count)
-            if _has_collapsed(previous_count, tested.suite) and (tested.suite.failing or not count):
+            if _has_test_count_collapsed(previous_count, tested.suite) and (
+                tested.suite.failing or not count
+            ):
                 raise _build_collapse_error(previous_count, tested)
             self.onto, self.baseline = onto, tested.suite
-        return self.describe_tree(onto, tested, passes=True)
+        return self.build_tree_check_entry(onto, tested, passes=True)
 
     async def _run_baseline(self, onto: str) -> TestedTree:
         try:
@@ -100,7 +102,7 @@ class QueueTests:
             if blocker is not None and blocker.is_fatal:
                 self.runner.forget_result(onto)
                 environments = self.runner.environments
-                if await asyncio.to_thread(environments.stop_using_checkout, onto):
+                if await asyncio.to_thread(environments.force_locked_installs, onto):
                     return await self._run_baseline(onto)
                 raise WaggleError(
                     "environment",
@@ -133,15 +135,17 @@ class QueueTests:
         """
         runner = self.runner
         baseline = self.baseline if onto == self.onto else (await self._run_baseline(onto)).suite
-        cached = runner.find_result(commit)
-        if cached is not None and _has_problems(baseline, cached.suite):
+        cached = runner.find_cached_result(commit)
+        if cached is not None and _is_failed_or_invalid_run(baseline, cached.suite):
             runner.forget_result(commit)  # a repeated request must rerun the tests
         tested = await runner.test_commit(commit, "branch")
-        if tested.suite.failing and _has_problems(baseline, tested.suite):
-            tested = await runner.confirm_failures(commit)
-        return self.describe_tree(commit, tested, passes=not _has_problems(baseline, tested.suite))
+        if tested.suite.failing and _is_failed_or_invalid_run(baseline, tested.suite):
+            tested = await runner.rerun_and_drop_flaky_failures(commit)
+        return self.build_tree_check_entry(
+            commit, tested, passes=not _is_failed_or_invalid_run(baseline, tested.suite)
+        )
 
-    def describe_tree(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
+    def build_tree_check_entry(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
         """Return the log entry that records how the tree of `commit` did."""
         space, suite = self.runner.space, tested.suite
         status = next((result.exit for result in suite.commands.values() if result.exit), 1)
@@ -161,11 +165,11 @@ class QueueTests:
         )
 
 
-def _has_collapsed(count_before: int, suite: SuiteRun) -> bool:
+def _has_test_count_collapsed(count_before: int, suite: SuiteRun) -> bool:
     return suite.count_tests() * COLLAPSE_RATIO < count_before
 
 
-def _has_problems(baseline: SuiteRun, suite: SuiteRun) -> bool:
+def _is_failed_or_invalid_run(baseline: SuiteRun, suite: SuiteRun) -> bool:
     return bool(
         suite.setup_error
         or find_new_failures(baseline, suite)

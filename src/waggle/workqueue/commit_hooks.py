@@ -28,14 +28,14 @@ from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_duration, sanitize_line
 from waggle.workqueue.commit_message import append_trailers, clean_message, list_waggle_trailers
-from waggle.workqueue.git_policy import find_signoff
+from waggle.workqueue.git_policy import find_required_signoff_trailer
 from waggle.worktree import agent_home, commits, run_dirs
 from waggle.worktree.hooks import (
     CommitHooks,
+    commit_with_base_hook_definitions,
     digest_hooks,
     find_commit_hooks,
     install_hooks,
-    restore_definitions,
 )
 from waggle.worktree.run_dirs import Worktree
 
@@ -102,7 +102,7 @@ class HookOutcome(Struct, frozen=True, kw_only=True):
     """What the user can do about `blocker`."""
 
 
-def describe_commit_rules(repository: Repository) -> str:
+def build_commit_hook_prompt_hint(repository: Repository) -> str:
     """Return a sentence for the agent's prompt if a hook checks commit messages, or else ""."""
     if "commit-msg" not in find_commit_hooks(repository).names:
         return ""
@@ -130,7 +130,9 @@ async def run_commit_hooks(
     hooks = await asyncio.to_thread(find_commit_hooks, repository, base, test_env.environ)
     if not hooks.names:
         return HookOutcome(message=message)
-    signoff = await asyncio.to_thread(find_signoff, repository, base, test_env.environ)
+    signoff = await asyncio.to_thread(
+        find_required_signoff_trailer, repository, base, test_env.environ
+    )
     accepted = await asyncio.to_thread(_AcceptedChange, repository, hooks, base, commit, signoff)
     text = accepted.get_edited_message(clean_message(message))
     if text is None:
@@ -147,7 +149,7 @@ async def run_commit_hooks(
         if signoff and signoff not in message.split("\n"):  # the sign-off is added at landing
             lines = [line for line in lines if line != signoff]
         text = clean_message("\n".join(lines))
-        accepted.remember(clean_message(message), text)
+        accepted.record_accepted_message(clean_message(message), text)
     if text == clean_message(message):
         return HookOutcome(message=message)
     return HookOutcome(message=append_trailers(text, list_waggle_trailers(message)))
@@ -171,7 +173,7 @@ class _AcceptedChange:
         """Return `message` as the hooks edited it, or None if they have not accepted it."""
         return read_cache_file(self._build_path(message), str)
 
-    def remember(self, message: str, edited: str) -> None:
+    def record_accepted_message(self, message: str, edited: str) -> None:
         """Record that the hooks accepted `message` and turned it into `edited`."""
         os.makedirs(self._directory, exist_ok=True)
         for accepted in {message, edited}:
@@ -192,9 +194,13 @@ async def _run_hooks(
     log: str,
 ) -> HookOutcome:
     repository = test_env.repository
-    staged = await asyncio.to_thread(restore_definitions, repository, hooks, base, commit)
+    staged = await asyncio.to_thread(
+        commit_with_base_hook_definitions, repository, hooks, base, commit
+    )
     checkout = await runner.check_out_commit(test_env, dir_path, staged)
-    visible_paths = await asyncio.to_thread(_prepare_checkout, test_env, hooks, checkout, message)
+    visible_paths = await asyncio.to_thread(
+        _install_hooks_and_runner, test_env, hooks, checkout, message
+    )
     state = test_env.sandbox.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
     directory = hooks.checkout_path or hooks.directory
     command = shlex.join(["sh", f"{state}/run", state, base, staged, directory, *hooks.names])
@@ -209,12 +215,12 @@ async def _run_hooks(
         extra_env=variables,
     )
     changes = await asyncio.to_thread(commits.list_file_changes, repository, base, commit)
-    return _read_outcome(
+    return _interpret_hook_run(
         checkout, process_end, log, [change.path for change in changes if change.is_deleted]
     )
 
 
-def _prepare_checkout(
+def _install_hooks_and_runner(
     test_env: TestEnvironment, hooks: CommitHooks, checkout: Worktree, message: str
 ) -> list[str]:
     """Give `checkout` the hooks and the script that runs them; return the paths it must see."""
@@ -251,7 +257,7 @@ def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> li
     return [cache]
 
 
-def _read_outcome(
+def _interpret_hook_run(
     checkout: Worktree, process_end: ProcessEnd, log: str, deleted: Sequence[str]
 ) -> HookOutcome:
     """Interpret a finished run on a change that removes the files `deleted`."""

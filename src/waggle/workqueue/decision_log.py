@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from waggle.utils.debug import is_debug_enabled, log_debug, log_state
+from waggle.utils.debug import is_debug_enabled, log_debug, log_state_if_changed
 from waggle.utils.text import format_local_time
 from waggle.workqueue.model import AttemptPlan, QueuedTask
 from waggle.workqueue.scheduler import ScheduledTask, list_startable_tasks
@@ -56,7 +56,7 @@ def log_waiting_tasks(
             state = "waits: no commit that it could start from has passed the tests yet"
         else:
             state = "is ready"
-        log_state(_COMPONENT, f"task {task[:8]}", state)
+        log_state_if_changed(_COMPONENT, f"task {task[:8]}", state)
 
 
 def _describe_state(scheduled: ScheduledTask) -> str:

@@ -29,9 +29,9 @@ from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.runs import Run
-from waggle.state.tasks import Task, read_work_paths
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner import recording
-from waggle.testrunner.gate import GateRequest, GateResult, judge_candidate, reject_candidate
+from waggle.testrunner.gate import GateRequest, GateResult, judge_candidate, to_rejected_result
 from waggle.testrunner.verdict import Evidence
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.branch_tests import QueueTests
@@ -101,7 +101,7 @@ class Delivery:
         self.context.under_test.add((self.task.id, self.run.slot))
         try:
             tests = await self.context.tests.with_extra_commands(self.task.body.tests)
-            gate_result = await judge_candidate(tests.runner, self._build_request(submission))
+            gate_result = await judge_candidate(tests.runner, self._build_gate_request(submission))
         finally:
             self.context.under_test.discard((self.task.id, self.run.slot))
         if _may_land(gate_result.verdict):
@@ -111,7 +111,7 @@ class Delivery:
             gate_result = self._apply_vote(gate_result, vote)
         if _may_land(gate_result.verdict) and gate_result.own and tests is self.context.tests:
             # Merged onto its own base, the candidate gives this tree, which is tested now.
-            check = tests.describe_tree(submission.commit, gate_result.own, passes=True)
+            check = tests.build_tree_check_entry(submission.commit, gate_result.own, passes=True)
             self.space.append(Draft(body=check), self.context.by)
         written = publish_commit(
             self.space,
@@ -125,7 +125,7 @@ class Delivery:
             key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         if written is not None:
-            self._record_checks(written.id, tests, gate_result)
+            self._record_test_runs(written.id, tests, gate_result)
             if vote is not None:
                 reason = (
                     "" if self.space.scan_for_secrets(vote.reason, place="reason") else vote.reason
@@ -135,25 +135,25 @@ class Delivery:
         self.verdict = gate_result.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
-    def _build_request(self, submission: Submission) -> GateRequest:
+    def _build_gate_request(self, submission: Submission) -> GateRequest:
         branch_tests, own_tests = self.context.tests, self.task.body.tests
         return GateRequest(
             base=self.base,
             commit=submission.commit,
             # The target as it was when the agent started: it cannot pass tests added since.
             target=commits.find_merge_base(self.space.repository, branch_tests.onto, self.base),
-            work_paths=read_work_paths(self.space.refresh_view(), self.task),
+            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
             evidence=Evidence(
                 question=submission.question,
                 unfinished=submission.unfinished,
-                repeats_unfinished=self._repeats_unfinished(submission.commit),
+                repeats_unfinished=self._is_same_as_unfinished_attempt(submission.commit),
                 test_count_change_before_rebase=self.plan.promised_tests,
                 required_commands=own_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
             ),
         )
 
-    def _repeats_unfinished(self, commit: str) -> bool:
+    def _is_same_as_unfinished_attempt(self, commit: str) -> bool:
         """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
         if self.plan.initial_change is None or not self.plan.continues_unfinished:
             return False
@@ -180,7 +180,7 @@ class Delivery:
         if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
             self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
         elif outcome.rejection:
-            return reject_candidate(self.space, gate_result, outcome.rejection), submission
+            return to_rejected_result(self.space, gate_result, outcome.rejection), submission
         elif (edited := clean_message(outcome.message)) != clean_message(message):
             claims = replace(submission.claims, message=edited[:MESSAGE_CHARS_MAX])
             return gate_result, replace(submission, claims=claims)
@@ -228,7 +228,7 @@ class Delivery:
     def _apply_vote(self, gate_result: GateResult, vote: Review) -> GateResult:
         if vote.rejects:
             reason = f"the reviewer {vote.by.name} rejected it: {vote.reason}"
-            return reject_candidate(self.space, gate_result, reason)
+            return to_rejected_result(self.space, gate_result, reason)
         return replace(gate_result, verdict=replace(gate_result.verdict, approved_by=vote.by.name))
 
     async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
@@ -247,13 +247,14 @@ class Delivery:
             passed=_may_land(verdict),
             rivals=self.plan.is_race,
             person=await asyncio.to_thread(self._read_git_identity),
-            review=await asyncio.to_thread(self._explain_review, gate_result, commit) or None,
+            review=await asyncio.to_thread(self._explain_required_approval, gate_result, commit)
+            or None,
             verdict=replace(verdict, counted_with=self.context.tests.digest),
             held_for=self.plan.held_for[-HELD_FOR_MAX:],
             repeats=repeats,
         )
 
-    def _explain_review(self, gate_result: GateResult, commit: str) -> str:
+    def _explain_required_approval(self, gate_result: GateResult, commit: str) -> str:
         """Return why the candidate needs approval, or the marker for older versions."""
         if gate_result.verdict.awaits_review:
             return gate_result.verdict.reason
@@ -281,7 +282,7 @@ class Delivery:
         )
         return f"{name or email} <{email}>"[:1024] if name or email else _DEFAULT_IDENTITY
 
-    def _record_checks(self, candidate: str, tests: QueueTests, gate_result: GateResult) -> None:
+    def _record_test_runs(self, candidate: str, tests: QueueTests, gate_result: GateResult) -> None:
         base_notes = tests.runner.compute_notes_name(self.base)
         for number, test_run in enumerate(gate_result.own.test_runs if gate_result.own else (), 1):
             key = f"work/check/{candidate[:16]}/{number}"

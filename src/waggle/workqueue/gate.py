@@ -19,7 +19,7 @@ from waggle.state.branch import (
     TreeCheck,
     TreeClaim,
     TreeTestResult,
-    read_blame,
+    read_latest_blame_by_candidate,
     read_trees_under_test,
 )
 from waggle.testrunner.gate import record_verdict
@@ -28,9 +28,9 @@ from waggle.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.landing import HookRejectedError, land_commits
-from waggle.workqueue.loader import read_checks
+from waggle.workqueue.loader import read_tree_test_results
 from waggle.workqueue.model import GATE_VERSION
-from waggle.workqueue.refs import find_external_commit
+from waggle.workqueue.refs import find_latest_non_queue_commit
 from waggle.workqueue.scheduler import Culprit, TreeToTest, find_next_bisect_step
 from waggle.workqueue.snapshot import Snapshot
 
@@ -88,9 +88,11 @@ class BranchTester:
         if self.tests.onto == snapshot.target.commit:
             return
         if not self.tests.has_result_for(snapshot.target.commit):
-            self._notify("target", f"running the baseline tests on {snapshot.target.name}")
+            target = snapshot.target
+            branch = f"{target.remote}/{target.name}" if target.remote else target.name
+            self._notify("target", f"running the baseline tests on {branch}")
         warned = self.tests.list_baseline_warnings()
-        check = await self.tests.set_baseline(snapshot.target.commit)
+        check = await self.tests.establish_baseline(snapshot.target.commit)
         recorded = {
             (previous.tree, previous.ran, previous.failing)
             for previous in self._read_local_checks(snapshot)
@@ -115,12 +117,12 @@ class BranchTester:
                 return
             self.active_job.result()
             self.active_job = None
-        if not snapshot.is_tested:
+        if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
         elif environ is not None and self._is_landing_due(snapshot):
             self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
         else:
-            self._advance_bisection(snapshot.with_review(), may_wait=urgency.review_may_wait)
+            self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
 
     def _is_landing_due(self, snapshot: Snapshot) -> bool:
         if not snapshot.branch.commits or snapshot.branch.blocked_reason:
@@ -143,13 +145,13 @@ class BranchTester:
             and queue_state.failing.isdisjoint(recent)
         ):
             return
-        step = self._require_local_evidence(snapshot, step)
+        step = self._choose_step_from_local_results(snapshot, step)
         if isinstance(step, Culprit):
             self._record_blame(snapshot, step.index)
         elif step is not None:
             self.active_job = asyncio.create_task(self._test_tree(snapshot, step.index))
 
-    def _require_local_evidence(
+    def _choose_step_from_local_results(
         self, snapshot: Snapshot, step: TreeToTest | Culprit
     ) -> TreeToTest | Culprit | None:
         """Return the step to take, first testing locally whatever a blame would rely on."""
@@ -170,7 +172,7 @@ class BranchTester:
 
     def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
         since_ms = snapshot.queue.failures_since_ms
-        return read_checks(
+        return read_tree_test_results(
             self.space.refresh_view(), self.tests.digest, [self.space.replica], since_ms
         )
 
@@ -192,7 +194,7 @@ class BranchTester:
             check = await self.tests.run_on_branch(snapshot.target.commit, snapshot.tips[index])
             self.space.append(Draft(body=check), self.by)
             self._wakeup.set()
-            self._notify("tested", f"{description}: {self._describe_check(check)}")
+            self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
         except WaggleError as error:
             self._notify("warning", f"{error.message}. {error.next_step}")
             await asyncio.sleep(RETRY_DELAY_S)
@@ -200,7 +202,7 @@ class BranchTester:
             if renewing is not None:
                 renewing.cancel()
 
-    def _describe_check(self, check: TreeCheck) -> str:
+    def _describe_tree_test_result(self, check: TreeCheck) -> str:
         if check.exit:
             new_failures = [
                 name for name in check.failing if name not in self.tests.baseline.failing
@@ -212,13 +214,15 @@ class BranchTester:
         return "all tests pass" if self.tests.commands else "there are no tests to run"
 
     @property
-    def _writer(self) -> str:
+    def _writer_id(self) -> str:
         return f"{self.space.replica}/{self.by.name}"
 
     def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
         """Return whether a candidate in this prefix has been blamed since the snapshot."""
         db = self.space.refresh_view()
-        blamed = read_blame(db, GATE_VERSION, get_trusted_replicas(db, self.space.replica))
+        blamed = read_latest_blame_by_candidate(
+            db, GATE_VERSION, get_trusted_replicas(db, self.space.replica)
+        )
         candidates = (
             commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
         )
@@ -231,7 +235,7 @@ class BranchTester:
         """Return the trees that other workers are testing."""
         now_ms = self.space.runtime.now_ms()
         claims = read_trees_under_test(self.space.refresh_view(), self.tests.digest, now_ms)
-        return {tree for tree, writer in claims.items() if writer != self._writer}
+        return {tree for tree, writer in claims.items() if writer != self._writer_id}
 
     def _claim_tree(self, tree: str) -> None:
         body = TreeClaim(tree=tree, tests=self.tests.digest, lease_s=TREE_LEASE_S)
@@ -267,7 +271,7 @@ class BranchTester:
             tree=tree,
             failing=failing[:FAILING_MAX],
             gate=GATE_VERSION,
-            onto=find_external_commit(self.space.repository, snapshot.target.commit),
+            onto=find_latest_non_queue_commit(self.space.repository, snapshot.target.commit),
         )
         self.space.append(Draft(body=body), self.by)
         message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
@@ -293,7 +297,9 @@ class BranchTester:
                 environments=runner.environments,
             )
         except WaggleError as error:
-            if isinstance(error, HookRejectedError) and self._fail_candidate(snapshot, error):
+            if isinstance(error, HookRejectedError) and self._try_record_hook_rejection(
+                snapshot, error
+            ):
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
             self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
@@ -303,7 +309,7 @@ class BranchTester:
         self._notify("landed", f"{candidates} on {snapshot.target.name}")
         self._wakeup.set()
 
-    def _fail_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
+    def _try_record_hook_rejection(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
         """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
         candidate = snapshot.queue.candidates[error.candidate]
         if candidate.approved:

@@ -12,13 +12,15 @@ from waggle.workqueue import policy
 
 def requires_signature(repository: Repository, environ: Mapping[str, str]) -> bool:
     """Return whether `commit.gpgsign` is set."""
-    return _read_flag(repository, "commit.gpgsign", environ)
+    return _read_git_config_bool(repository, "commit.gpgsign", environ)
 
 
-def find_signoff(repository: Repository, commit: str, environ: Mapping[str, str]) -> str:
+def find_required_signoff_trailer(
+    repository: Repository, commit: str, environ: Mapping[str, str]
+) -> str:
     """Return the user's `Signed-off-by` trailer, or "" if none is required on top of `commit`."""
     if not (
-        _read_flag(repository, "format.signoff", environ)
+        _read_git_config_bool(repository, "format.signoff", environ)
         or policy.read_policy(repository, commit).policy.signoff
     ):
         return ""
@@ -33,6 +35,6 @@ def find_signoff(repository: Repository, commit: str, environ: Mapping[str, str]
     return f"Signed-off-by: {identity.rpartition('>')[0]}>"
 
 
-def _read_flag(repository: Repository, name: str, environ: Mapping[str, str]) -> bool:
+def _read_git_config_bool(repository: Repository, name: str, environ: Mapping[str, str]) -> bool:
     git = Git(repository.git_dir, environ=environ)
     return git.run_text("config", "--type=bool", "--get", name, ok_statuses=(0, 1)) == "true"

@@ -26,8 +26,8 @@ from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.branch import parse_landed_candidates
 from waggle.workqueue.commit_hooks import run_commit_hooks
 from waggle.workqueue.commit_message import append_trailers
-from waggle.workqueue.git_policy import find_signoff, requires_signature
-from waggle.workqueue.refs import follow_rewrite
+from waggle.workqueue.git_policy import find_required_signoff_trailer, requires_signature
+from waggle.workqueue.refs import move_refs_to_rewritten_tip
 from waggle.workqueue.target import Target, move_target
 from waggle.worktree import run_dirs
 from waggle.worktree.commits import open_common_git
@@ -65,11 +65,11 @@ async def land_commits(
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
 ) -> str:
-    """Move `target` to the tested `tip` as `apply_git_policy` rewrites it; return the new commit.
+    """Move `target` to the tested `tip`, after hooks and signing, and return the new commit.
 
     Raise the same errors as applying the policy and moving the target. The target moves atomically.
     """
-    commit = await apply_git_policy(
+    commit = await rewrite_with_hooks_and_signing(
         test_env,
         target.commit,
         tip,
@@ -79,11 +79,11 @@ async def land_commits(
         run_hooks=run_hooks,
     )
     await asyncio.to_thread(move_target, test_env.repository, target, commit, environ)
-    await asyncio.to_thread(follow_rewrite, test_env.repository, tip, commit)
+    await asyncio.to_thread(move_refs_to_rewritten_tip, test_env.repository, tip, commit)
     return commit
 
 
-async def apply_git_policy(
+async def rewrite_with_hooks_and_signing(
     test_env: TestEnvironment,
     base: str,
     tip: str,
@@ -101,7 +101,7 @@ async def apply_git_policy(
     `environment` if a hook cannot run or signing fails. No ref moves.
     """
     repository = test_env.repository
-    if not await asyncio.to_thread(_has_policy, repository, base, tip, environ):
+    if not await asyncio.to_thread(_needs_hooks_or_signing, repository, base, tip, environ):
         return tip
     sign = await asyncio.to_thread(requires_signature, repository, environ)
     originals = await asyncio.to_thread(_read_commits, repository, base, tip)
@@ -113,14 +113,16 @@ async def apply_git_policy(
     }
     # All hooks come first, so that nobody unlocks a key for commits that will not land.
     messages = [
-        await _check_commit(test_env, commit, directory, environments)
+        await _run_hooks_and_get_message(test_env, commit, directory, environments)
         if run_hooks
         else commit.message
         for commit in originals
     ]
     parent = base
     for commit, message in zip(originals, messages, strict=True):
-        signoff = await asyncio.to_thread(find_signoff, repository, commit.parent, environ)
+        signoff = await asyncio.to_thread(
+            find_required_signoff_trailer, repository, commit.parent, environ
+        )
         final = append_trailers(message, [signoff] if signoff else [])
         parent = reusable.get((parent, commit.tree, final)) or await _write_commit(
             repository, commit, parent, final, environ, sign=sign
@@ -128,9 +130,11 @@ async def apply_git_policy(
     return parent
 
 
-def _has_policy(repository: Repository, base: str, tip: str, environ: Mapping[str, str]) -> bool:
+def _needs_hooks_or_signing(
+    repository: Repository, base: str, tip: str, environ: Mapping[str, str]
+) -> bool:
     return requires_signature(repository, environ) or any(
-        find_signoff(repository, commit, environ)
+        find_required_signoff_trailer(repository, commit, environ)
         or find_commit_hooks(repository, commit, environ).names
         for commit in (base, tip)
     )
@@ -157,7 +161,7 @@ def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
     return commits
 
 
-async def _check_commit(
+async def _run_hooks_and_get_message(
     test_env: TestEnvironment,
     commit: _Commit,
     directory: str,

@@ -18,7 +18,7 @@ from waggle.state.branch import TreeCheck, list_tree_test_results
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.blame import find_shortfall
+from waggle.workqueue.blame import explain_test_count_shortfall
 from waggle.workqueue.branch import build_candidate_commit
 from waggle.workqueue.loader import compute_tests_digest, load_queue_state
 from waggle.workqueue.model import QueuedCandidate, QueueState
@@ -54,18 +54,18 @@ def take_tested_snapshot(
     may not land, and `busy` if it changed while the tests ran.
     """
     snapshot = refresh()
-    _check_landable(snapshot)
+    _require_unblocked_branch(snapshot)
     settings = load_settings()
-    if not snapshot.branch.commits or snapshot.is_tested or not settings.tests:
+    if not snapshot.branch.commits or snapshot.has_passing_tip or not settings.tests:
         return snapshot
-    _check_passed(
+    _require_tests_passed(
         run_tests(settings, snapshot.target.commit, snapshot.tip, snapshot.branch.candidates)
     )
     # A passing run is not enough: the snapshot also compares the number of tests.
     sync()
     fresh = refresh()
-    _check_landable(fresh)
-    if fresh.is_tested:
+    _require_unblocked_branch(fresh)
+    if fresh.has_passing_tip:
         return fresh
     if fresh.tip != snapshot.tip:
         raise WaggleError(
@@ -81,7 +81,7 @@ def take_tested_snapshot(
     )
 
 
-def plan_single_candidate(
+def plan_and_test_candidate_landing(
     space: LocalSpace,
     repository: Repository,
     snapshot: Snapshot,
@@ -91,13 +91,13 @@ def plan_single_candidate(
 ) -> LandingPlan:
     """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
     base = snapshot.target.commit
-    candidates = [*_list_unlanded_dependencies(snapshot.with_review(), candidate), candidate]
+    candidates = [*_list_unlanded_dependencies(snapshot.for_review_branch(), candidate), candidate]
     tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
     tree = commits.get_tree_id(repository, tip)
     if settings.tests and tree not in snapshot.queue.passing:
-        _check_passed(run_tests(settings, base, tip, candidates))
+        _require_tests_passed(run_tests(settings, base, tip, candidates))
     queue = load_queue_state(space, settings.tests)
-    if shortfall := find_shortfall(queue, snapshot.trees[0], tree, candidates):
+    if shortfall := explain_test_count_shortfall(queue, snapshot.trees[0], tree, candidates):
         raise WaggleError(
             "failed",
             f"nothing was pushed: {shortfall} with {shorten_id(candidate)} on "
@@ -127,9 +127,9 @@ def merge_race_candidate(
     """Merge a race's `candidate` onto `head` and return the tip. Retest it if `head` has moved."""
     queue = load_queue_state(space, settings.tests)
     tip = _merge_candidates_onto(queue, repository, head, [candidate])
-    _check_accepted(queue.candidates[candidate])
+    _require_accepted_or_approved(queue.candidates[candidate])
     if head != race_base and settings.tests:
-        _check_passed(run_tests(settings, head, tip, [candidate]))
+        _require_tests_passed(run_tests(settings, head, tip, [candidate]))
     return tip
 
 
@@ -144,7 +144,7 @@ def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> i
     return sum(task in queue.tasks and not queue.tasks[task].dropped for task in tasks)
 
 
-def _check_passed(check: TreeCheck) -> None:
+def _require_tests_passed(check: TreeCheck) -> None:
     if check.exit:
         raise WaggleError(
             "failed",
@@ -153,7 +153,7 @@ def _check_passed(check: TreeCheck) -> None:
         )
 
 
-def _check_landable(snapshot: Snapshot) -> None:
+def _require_unblocked_branch(snapshot: Snapshot) -> None:
     if snapshot.branch.blocked_reason:
         raise WaggleError(
             "failed",
@@ -161,10 +161,10 @@ def _check_landable(snapshot: Snapshot) -> None:
             "Revert it manually with `git revert`, or approve the candidate again.",
         )
     for candidate in snapshot.branch.candidates:
-        _check_accepted(snapshot.queue.candidates[candidate])
+        _require_accepted_or_approved(snapshot.queue.candidates[candidate])
 
 
-def _check_accepted(candidate: QueuedCandidate) -> None:
+def _require_accepted_or_approved(candidate: QueuedCandidate) -> None:
     """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
     if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
         return
@@ -195,7 +195,7 @@ def _merge_candidates_onto(
     queue: QueueState, repository: Repository, onto: str, candidates: Sequence[str]
 ) -> str:
     """Merge `candidates` onto a commit and return the new tip."""
-    tree = MergeCache(repository).open_tree(onto)
+    tree = MergeCache(repository).create_memory_tree(onto)
     new_commits: list[NewCommit] = []
     for candidate_id in candidates:
         new_commit = _build_merge_commit(queue, candidate_id, tree)

@@ -46,7 +46,7 @@ def _read_ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str
             candidates.get_origin(db, candidate.id).worked
             and get_writer_replica(candidate.author) in trusted
         )
-        if is_base_trusted and space.objects.is_readable(candidate.base or ""):
+        if is_base_trusted and space.objects.is_object_readable(candidate.base or ""):
             return candidate
         return msgspec.structs.replace(candidate, base=base)
 
@@ -94,7 +94,7 @@ def require_candidate_files(space: LocalSpace, *candidates: Standing | None) -> 
         if (
             candidate is not None
             and candidate.commit
-            and not space.objects.is_readable(candidate.commit)
+            and not space.objects.is_object_readable(candidate.commit)
         ):
             raise WaggleError(
                 "not_found",
@@ -108,7 +108,7 @@ def require_candidate_files(space: LocalSpace, *candidates: Standing | None) -> 
 def require_base_commit(space: LocalSpace, task: Task) -> None:
     """Raise `not_found` if the task's base commit exists only on other devices."""
     base = task.body.base
-    if base is not None and not space.objects.is_readable(base):
+    if base is not None and not space.objects.is_object_readable(base):
         raise WaggleError(
             "not_found",
             f"the task's base commit {base[:12]} is not in this clone",

@@ -45,7 +45,7 @@ def compute_tests_digest(commands: Sequence[str]) -> str:
     return blake2b(text.encode(), digest_size=16).hexdigest()
 
 
-def read_checks(
+def read_tree_test_results(
     db: sqlite3.Connection, digest: str, replicas: Collection[str], failures_since_ms: int
 ) -> list[TreeTestResult]:
     """Return what `replicas` recorded about trees, without failures before `failures_since_ms`."""
@@ -66,10 +66,10 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
     )
     overruled = (
-        candidate for candidate in queued_candidates.values() if candidate.approved_after_blame
+        candidate for candidate in queued_candidates.values() if candidate.is_approved_after_blame
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
-    checks = read_checks(db, compute_tests_digest(tests), trusted, failures_since_ms)
+    checks = read_tree_test_results(db, compute_tests_digest(tests), trusted, failures_since_ms)
     passing = frozenset(item.tree for item in checks if not item.exit)
     test_counts: dict[str, dict[str, int]] = {}
     for check in checks:
@@ -124,7 +124,7 @@ def _load_candidates(
     landable = candidates.list_landable(db, trusted)
     chosen, blamed = (
         branch.read_race_winners(db, trusted),
-        branch.read_blame(db, GATE_VERSION, trusted),
+        branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
     )
     decided = {row.task for row in landable if row.id in chosen}
     decisions = _OperatorDecisions(db, {row.task for row in landable})
@@ -155,7 +155,9 @@ def _load_candidates(
             blame=blamed.get(row.id),
             rejection=decisions.find_rejection_reason(row) if rejected_at > approved_at else "",
             verdict=verdict,
-            promised_tests=_find_promised_tests(verdict, digest, is_approved=approved_at > 0),
+            promised_tests=_find_promised_test_count_change(
+                verdict, digest, is_approved=approved_at > 0
+            ),
             message=row.message or "",
             held_for=row.held_for,
             repeats=row.repeats,
@@ -163,7 +165,9 @@ def _load_candidates(
     return loaded
 
 
-def _find_promised_tests(verdict: Verdict | None, digest: str, *, is_approved: bool) -> int | None:
+def _find_promised_test_count_change(
+    verdict: Verdict | None, digest: str, *, is_approved: bool
+) -> int | None:
     if verdict is None:
         # Older versions did not count tests, but allowed no removal without an approval.
         return None if is_approved else 0
@@ -304,7 +308,7 @@ def _load_attempts(
                 note=f"the operator rejected it: {rejected.rejection}" if rejected else note,
                 question=question,
                 is_unfinished=run.status in {"crashed", "timeout"} and question is None,
-                is_rejected=rejected is not None or _was_rejected_by_review(candidate),
+                is_rejected=rejected is not None or _failed_for_non_test_reason(candidate),
                 at_limit=run.status == "paused",
                 until_ms=run.until or 0,
                 rebases=run.refits,
@@ -315,7 +319,7 @@ def _load_attempts(
     return tuple(attempts)
 
 
-def _was_rejected_by_review(candidate: QueuedCandidate | None) -> bool:
+def _failed_for_non_test_reason(candidate: QueuedCandidate | None) -> bool:
     """Return whether a candidate was tested and failed for a reason other than a failing test."""
     verdict = candidate.verdict if candidate else None
     if verdict is None or verdict.kind != "failed":

@@ -99,21 +99,21 @@ def _rank_candidates(
     choices: dict[str, list[QueuedCandidate]] = {}
     for queued in queue_state.candidates.values():
         task = queue_state.tasks.get(queued.task)
-        is_eligible = queued.is_eligible or (include_review and queued.awaits_review)
+        is_eligible = queued.is_eligible_for_branch or (include_review and queued.awaits_review)
         if task is not None and not task.dropped and is_eligible:
             choices.setdefault(queued.task, []).append(queued)
     for candidates in choices.values():
-        candidates.sort(key=_rank_within_task)
+        candidates.sort(key=_compute_candidate_sort_key)
     return choices
 
 
-def _rank_within_task(queued: QueuedCandidate) -> tuple[bool, bool, bool, bool, int, str]:
+def _compute_candidate_sort_key(queued: QueuedCandidate) -> tuple[bool, bool, bool, bool, int, str]:
     # A candidate whose blame has expired must not displace the one that was rebased from it.
-    was_blamed = queued.blame is not None and not queued.approved_after_blame
+    was_blamed = queued.blame is not None and not queued.is_approved_after_blame
     return (
         was_blamed,
         not queued.approved,
-        not queued.is_eligible,
+        not queued.is_eligible_for_branch,
         not queued.chosen,
         queued.at,
         queued.id,

@@ -92,7 +92,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True):
         return not self.accepted or bool(self.review)
 
     @property
-    def approved_after_blame(self) -> bool:
+    def is_approved_after_blame(self) -> bool:
         """Whether the operator approved it although the branch's tests had failed with it."""
         return (
             self.blame is not None
@@ -116,7 +116,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True):
         return self.rejected_at > 0 and self.rejected_at >= self.approved_at
 
     @property
-    def is_eligible(self) -> bool:
+    def is_eligible_for_branch(self) -> bool:
         """Whether it may be on the integration branch, ignoring conflicts and dependencies."""
         if self.rejected:
             return False

@@ -51,7 +51,7 @@ class PullRequestBranch(Struct, frozen=True, kw_only=True):
         return (self.remote_commit if self.remote else self.local_commit) or None
 
 
-def check_branch_name(repository: Repository, name: str) -> None:
+def require_valid_branch_name(repository: Repository, name: str) -> None:
     """Raise `invalid` unless git accepts `name` for a branch."""
     if open_common_git(repository).run_with_status(
         "check-ref-format", f"refs/heads/{name}", ok_statuses=(0, 1)
@@ -63,7 +63,7 @@ def check_branch_name(repository: Repository, name: str) -> None:
         )
 
 
-def find_own_branch(
+def require_overwritable_branch(
     repository: Repository, target: Target, name: str, tip: str, environ: Mapping[str, str]
 ) -> PullRequestBranch:
     """Find the branch `name`. Raise `would_lose` unless it is new, at `tip`, or waggle's own."""
@@ -103,7 +103,7 @@ def _find_remote_commit(
     return remote_commit if result.status == 0 else None
 
 
-def update_branch(
+def update_and_push_branch(
     repository: Repository, branch: PullRequestBranch, commit: str, environ: Mapping[str, str]
 ) -> None:
     """Point `branch` at `commit`, locally and on its remote, unless someone has moved it since."""

@@ -18,7 +18,7 @@ def update_queue_refs(repository: Repository, next_tip: str, review_tip: str) ->
             _move_ref(repository, ref, tip)
 
 
-def follow_rewrite(repository: Repository, tip: str, landed: str) -> None:
+def move_refs_to_rewritten_tip(repository: Repository, tip: str, landed: str) -> None:
     """Move the branches at `tip` to `landed`, its signed copy, so that they list nothing new."""
     if landed != tip:
         for ref, commit in _read_queue_refs(repository).items():
@@ -39,7 +39,7 @@ def _move_ref(repository: Repository, ref: str, commit: str) -> None:
         open_common_git(repository).run("update-ref", "--no-deref", "-m", reason, ref, commit)
 
 
-def find_external_commit(repository: Repository, commit: str) -> str:
+def find_latest_non_queue_commit(repository: Repository, commit: str) -> str:
     """Return the latest commit at or below `commit` that did not land through the queue."""
     options = ("-1", "--first-parent", "--invert-grep", "--grep=^Waggle-")
     return open_common_git(repository).run_text("rev-list", *options, commit) or commit

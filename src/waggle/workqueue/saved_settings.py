@@ -26,7 +26,7 @@ def load_or_derive_settings(
     """
     settings = target.load_settings(repository.store_dir)
     if settings is None:
-        onto = target.resolve_target(repository, "", environ)
+        onto = target.fetch_target_branch(repository, "", environ)
         work_policy = policy.read_policy(repository, onto.commit).policy
         settings = WorkSettings(tests=resolve_tests(work_policy), setup=work_policy.setup)
         target.save_settings(repository.store_dir, settings)

@@ -92,8 +92,8 @@ def compute_task_states(
         )
         for task in queue_state.tasks.values()
     }
-    states |= _describe_review_tasks(queue_state, accepted, branch)
-    active_rebases = find_active_rebases(queue_state, branch)
+    states |= _compute_review_task_states(queue_state, accepted, branch)
+    active_rebases = map_exclusions_to_claimed_tasks(queue_state, branch)
     return {
         task: replace(
             item,
@@ -108,7 +108,7 @@ def compute_task_states(
     }
 
 
-def _describe_review_tasks(
+def _compute_review_task_states(
     queue_state: QueueState, accepted: Branch, with_review: Branch
 ) -> dict[str, ScheduledTask]:
     """Return the states of the tasks that are only on `waggle/review`: in review, or held."""
@@ -139,7 +139,7 @@ def _describe_review_tasks(
     return states
 
 
-def find_active_rebases(queue_state: QueueState, branch: Branch) -> dict[str, str]:
+def map_exclusions_to_claimed_tasks(queue_state: QueueState, branch: Branch) -> dict[str, str]:
     """Map each reason for excluding a candidate to the first such task that a worker claimed."""
     excluded = {
         (reason, queue_state.candidates[item].task) for item, reason in branch.excluded.items()
@@ -229,7 +229,7 @@ def _compute_unblocked_task_state(
     )
     last = max(failed, key=lambda item: item.ended_ms, default=None)
     reason = (
-        _summarize_note(last.note)
+        _strip_test_output_from_note(last.note)
         if last
         else branch.excluded[excluded[-1].id]
         if conflicts
@@ -266,7 +266,7 @@ def _get_publish_time(queued: QueuedCandidate) -> int:
     return queued.at
 
 
-def _summarize_note(note: str) -> str:
+def _strip_test_output_from_note(note: str) -> str:
     """Return a run's note without the test output that follows its first line."""
     return note.partition("\n")[0].removesuffix(":")
 
@@ -280,7 +280,9 @@ def _find_held_candidate(
         for candidate in candidate_ids
         if candidate not in branch.excluded
     )
-    return next((item for item in candidates if item.is_eligible or item.awaits_review), None)
+    return next(
+        (item for item in candidates if item.is_eligible_for_branch or item.awaits_review), None
+    )
 
 
 def _find_open_question(task: QueuedTask, attempts: Iterable[Attempt]) -> str:

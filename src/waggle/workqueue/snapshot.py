@@ -13,7 +13,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.branch import LANDED_MAX, ResultLanded, list_landed_candidates
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue import refs, status_cache, target
-from waggle.workqueue.blame import apply_test_count_guard, resolve_blame
+from waggle.workqueue.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
 from waggle.workqueue.branch import Branch, build_branches, parse_landed_candidates
 from waggle.workqueue.loader import load_queue_state
 from waggle.workqueue.model import QueueState
@@ -44,7 +44,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the tip of `waggle/next` and are excused because the target fails them."""
 
-    def with_review(self) -> Snapshot:
+    def for_review_branch(self) -> Snapshot:
         """Return this snapshot with `waggle/review` in place of `waggle/next`."""
         return replace(
             self, branch=self.review_branch, tips=self.review_tips, trees=self.review_trees
@@ -56,7 +56,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         return self.tips[-1]
 
     @property
-    def is_tested(self) -> bool:
+    def has_passing_tip(self) -> bool:
         """Whether the tip of the branch has passed the tests."""
         return self.trees[-1] in self.queue.passing
 
@@ -70,7 +70,7 @@ def take_snapshot(
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates."""
     repository = space.repository
-    target_branch = target.resolve_target(repository, onto, environ)
+    target_branch = target.fetch_target_branch(repository, onto, environ)
     _record_squashed_landings(space, merge_cache, target_branch)
     queue_state = load_queue_state(space, tests)
     recorded = target.filter_still_landed(
@@ -82,8 +82,8 @@ def take_snapshot(
         repository, target_branch.commit, queue_state, recorded
     )
     if any(candidate.blame for candidate in queue_state.candidates.values()):
-        queue_state = resolve_blame(
-            queue_state, refs.find_external_commit(repository, target_branch.commit)
+        queue_state = mark_blamed_candidates(
+            queue_state, refs.find_latest_non_queue_commit(repository, target_branch.commit)
         )
     accepted, with_review = build_branches(
         merge_cache, queue_state, target_branch.commit, on_target
@@ -102,7 +102,7 @@ def take_snapshot(
         passing=queue_state.passing | {target_tree},
         failing=queue_state.failing - {target_tree},
     )
-    queue_state = apply_test_count_guard(queue_state, with_review, trees)
+    queue_state = fail_trees_with_too_few_tests(queue_state, with_review, trees)
     snapshot = Snapshot(
         queue=queue_state,
         target=target_branch,
@@ -136,10 +136,12 @@ def _record_squashed_landings(
         return
     tips = previous.tips[len(previous.tips) - len(previous.results) :]  # the first may be a revert
     for length in range(len(tips), 0, -1):
-        if not space.objects.is_readable(tips[length - 1]):
+        if not space.objects.is_object_readable(tips[length - 1]):
             return
         if (
-            merge_cache.open_tree(current_target.commit).merge(previous.base, tips[length - 1])
+            merge_cache.create_memory_tree(current_target.commit).merge(
+                previous.base, tips[length - 1]
+            )
             == ()
         ):
             git = commits.open_common_git(space.repository)
@@ -162,7 +164,7 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
         onto=snapshot.target.name,
         base=snapshot.target.commit,
         tips=snapshot.tips[1:],
-        tested=snapshot.is_tested,
+        tested=snapshot.has_passing_tip,
         results=branch.candidates,
         landed=len(branch.landed),
         unfit=snapshot.review_branch.excluded,

@@ -35,7 +35,7 @@ def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint
         or conflicts_in_review
         or any(other not in accepted.candidate_by_task for other in needed)
     ):
-        view = snapshot.with_review()
+        view = snapshot.for_review_branch()
     else:  # only the review branch knows where a candidate in review conflicts
         view = replace(snapshot, branch=replace(accepted, rebase_depths=rebase_depths))
     index = find_base_index(

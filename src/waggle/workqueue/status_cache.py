@@ -71,7 +71,7 @@ def find_task(store_dir: str, task: str) -> CachedTask | None:
     return status.tasks.get(task) if status else None
 
 
-def read_version(store_dir: str) -> int:
+def read_change_token(store_dir: str) -> int:
     """Return a number that changes whenever a snapshot is stored."""
     try:
         return os.stat(os.path.join(store_dir, _CACHE_FILE)).st_mtime_ns

@@ -52,7 +52,9 @@ class Target(Struct, frozen=True, kw_only=True):
     commit: str
 
 
-def resolve_target(repository: Repository, requested: str, environ: Mapping[str, str]) -> Target:
+def fetch_target_branch(
+    repository: Repository, requested: str, environ: Mapping[str, str]
+) -> Target:
     """Fetch and return the named branch, or the remote's default branch if no name is given.
 
     If the remote is unreachable, use its last fetched state. Raise `not_found` if the branch does

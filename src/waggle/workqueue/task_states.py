@@ -12,7 +12,7 @@ from waggle.workqueue.model import WORKER_NAME_PREFIX
 from waggle.workqueue.snapshot import Snapshot
 
 
-def record_task_states(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
+def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
     """Mark the tasks with a candidate from this device as done, or as open again.
 
     Return whether anything was written.

@@ -17,7 +17,7 @@ from msgspec import Struct
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
 from waggle.state import claims, query_costs
-from waggle.state.costs import compute_spend_since, sum_costs
+from waggle.state.costs import sum_costs, sum_spend_microusd_since
 from waggle.state.runs import list_run_usage
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_local_time
@@ -33,17 +33,17 @@ from waggle.workqueue.model import Attempt, AttemptPlan, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduler import (
     JOIN_DELAY_MS,
     ScheduledTask,
-    find_active_rebases,
     find_running_attempt,
     get_dependency_candidates,
     get_vendor_backoffs,
     has_started_since_claim,
     list_joinable_tasks,
     list_startable_tasks,
+    map_exclusions_to_claimed_tasks,
 )
 from waggle.workqueue.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.start_point import find_start_point
-from waggle.workqueue.task_states import record_task_states
+from waggle.workqueue.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
 
 ERRORS_MAX = 3
@@ -107,7 +107,7 @@ class Worker:
                 await self._remove_old_environments(snapshot)
                 push_environ = self.context.environ if self.options.land else None
                 self.branch_tester.test_or_land(
-                    snapshot, push_environ, self._assess_urgency(snapshot)
+                    snapshot, push_environ, self._assess_branch_test_urgency(snapshot)
                 )
                 self._stop_obsolete_attempts(snapshot)
                 await self._start_agents(snapshot)
@@ -136,7 +136,9 @@ class Worker:
     def _release_stale_claims(self) -> None:
         """Release the claims of a killed worker with this name, so that its attempts can resume."""
         space = self.attempts.space
-        stale = claims.list_writer_claims(space.refresh_view(), self._writer, self.context.now_ms())
+        stale = claims.list_writer_claims(
+            space.refresh_view(), self._writer_id, self.context.now_ms()
+        )
         for claim in stale:
             self.attempts.release_claim(claim.id)
 
@@ -176,12 +178,12 @@ class Worker:
                 {*tips, *attempts.bases}
             )
 
-    def _assess_urgency(self, snapshot: Snapshot) -> Urgency:
+    def _assess_branch_test_urgency(self, snapshot: Snapshot) -> Urgency:
         """Let branch tests wait for candidates that are about to arrive, to test them together."""
         if self.attempts.delivery.under_test:
             return Urgency(next_may_wait=True, review_may_wait=True)
         ready = list_startable_tasks(
-            snapshot.queue, self._list_own_tasks(snapshot), self.context.now_ms()
+            snapshot.queue, self._list_eligible_tasks(snapshot), self.context.now_ms()
         )
         is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
         # A worker without an end time tests `waggle/review` before it exits.
@@ -221,7 +223,7 @@ class Worker:
     async def _sync_and_refresh(self) -> tuple[Snapshot, float]:
         pause_s = await asyncio.to_thread(self.context.sync)
         snapshot = await asyncio.to_thread(self._take_snapshot)
-        if record_task_states(self.attempts.space, self.attempts.by, snapshot):
+        if mark_tasks_done_or_reopened(self.attempts.space, self.attempts.by, snapshot):
             self.wakeup.set()  # the next sync sends it to the others
         return snapshot, pause_s
 
@@ -263,7 +265,9 @@ class Worker:
         if snapshot.branch.blocked_reason or not self.options.tests:
             return True
         is_refused = bool(snapshot.branch.commits) and not may_land
-        return snapshot.with_review().is_tested if snapshot.is_tested else is_refused
+        return (
+            snapshot.for_review_branch().has_passing_tip if snapshot.has_passing_tip else is_refused
+        )
 
     def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
         """Return whether this worker can still take a task, or a worker is running it."""
@@ -325,9 +329,9 @@ class Worker:
                 return
             tried.add(scheduled.task)
             snapshot = await self._claim_and_start(snapshot.queue.tasks[scheduled.task], scheduled)
-        await self._join_running_tasks(snapshot, self._list_own_tasks(snapshot))
+        await self._join_running_tasks(snapshot, self._list_eligible_tasks(snapshot))
 
-    def _list_own_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
+    def _list_eligible_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
         """Return the ready and running tasks that this worker is allowed to take."""
         return {
             task: scheduled
@@ -339,7 +343,7 @@ class Worker:
     def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
         """Return the first task in written order that has a tested commit to start from."""
         ready = list_startable_tasks(
-            snapshot.queue, self._list_own_tasks(snapshot), self.context.now_ms()
+            snapshot.queue, self._list_eligible_tasks(snapshot), self.context.now_ms()
         )
         skipped = tried | self._list_running_tasks()
         fresh = (task for task in ready if task.task not in skipped)
@@ -363,7 +367,7 @@ class Worker:
             joinable_tasks = [task for task in joinable_tasks if find_start_point(snapshot, task)]
             if not joinable_tasks:
                 return
-            scheduled = self.planner.choose_random(joinable_tasks)
+            scheduled = self.planner.choose_random_element(joinable_tasks)
             await self._claim_and_start(
                 queue_state.tasks[scheduled.task],
                 scheduled,
@@ -413,7 +417,9 @@ class Worker:
             return False
         db = space.refresh_view()
         return (
-            compute_spend_since(db, self.options.since_ms, get_trusted_replicas(db, space.replica))
+            sum_spend_microusd_since(
+                db, self.options.since_ms, get_trusted_replicas(db, space.replica)
+            )
             >= limit
         )
 
@@ -464,7 +470,9 @@ class Worker:
             )
             or (
                 scheduled.candidate_to_rebase
-                and find_active_rebases(snapshot.queue, snapshot.review_branch).get(reason)
+                and map_exclusions_to_claimed_tasks(snapshot.queue, snapshot.review_branch).get(
+                    reason
+                )
                 != task.id
             )
             or (
@@ -500,7 +508,7 @@ class Worker:
         return [
             claim.id
             for claim in claims.list_unreleased_claims(self.attempts.space.refresh_view(), task.id)
-            if claim.by == self._writer
+            if claim.by == self._writer_id
             or not ClaimHolder(claim.by, claim.ends_ms).blocks_workers(task, now_ms)
         ]
 
@@ -522,7 +530,7 @@ class Worker:
             for claim in claims.list_active_claims(
                 self.attempts.space.refresh_view(), task, self.context.now_ms()
             )
-            if claim.by != self._writer
+            if claim.by != self._writer_id
         }
         return has_started_since_claim(snapshot.queue, task, others)
 
@@ -582,7 +590,7 @@ class Worker:
     # --- reporting -------------------------------------------------------------------------------
 
     @property
-    def _writer(self) -> str:
+    def _writer_id(self) -> str:
         return f"{self.attempts.space.replica}/{self.attempts.by.name}"
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:

@@ -163,7 +163,7 @@ class _ApplyPlanner:
         untouched |= self._find_sparse_paths(base.keys() - untouched)
         deleted = {file_change.path for file_change in files if file_change.is_deleted} & untouched
         applies_cleanly = {
-            file_change.path: self._can_create(file_change.path, deleted)
+            file_change.path: self._can_create_without_overwriting(file_change.path, deleted)
             if file_change.is_new
             else file_change.path in untouched
             for file_change in files
@@ -258,7 +258,7 @@ class _ApplyPlanner:
             "repeat the command.",
         )
 
-    def _can_create(self, path: str, deleted: Collection[str]) -> bool:
+    def _can_create_without_overwriting(self, path: str, deleted: Collection[str]) -> bool:
         """Return whether a file can be created at `path` without overwriting the user's files."""
         for directory in iter_parent_dirs(path):
             full_path = os.path.join(self.repo_root, directory)
@@ -301,7 +301,7 @@ class _ApplyPlanner:
                 for directory in iter_parent_dirs(file_change.path)
             ),
         ]
-        are_regular_files = file_change.old_mode.startswith("100") and file_change.is_file
+        are_regular_files = file_change.old_mode.startswith("100") and file_change.is_regular_file
         return (
             are_regular_files
             and os.path.isfile(full_path)

@@ -82,7 +82,7 @@ def capture_tree(repository: Repository, tree: Worktree, work_tree: str | None =
         )
         for name in _AUTO_EDITED_FILES:
             if os.path.lexists(os.path.join(git.work_tree or "", name)):
-                _unstage_automatic_edit(git, tree.base, name)
+                _unstage_client_added_line(git, tree.base, name)
     if project_copies:  # an earlier capture may have seen one while it was being created
         args = ("rm", "-r", "--quiet", "--cached", "--sparse", "--ignore-unmatch")
         git.run(*args, "--", *(f":(literal){path}" for path in project_copies))
@@ -94,7 +94,7 @@ def is_only_schema_line_added(before: bytes, after: bytes) -> bool:
     return before != after and _SCHEMA_LINE.sub(b"", after, count=1) == before
 
 
-def _unstage_automatic_edit(git: Git, base: str, path: str) -> None:
+def _unstage_client_added_line(git: Git, base: str, path: str) -> None:
     """Reset `path` in the index to `base` if its only change is a line that a client added."""
     row = git.run_text("ls-tree", base, "--", path)
     if not row:

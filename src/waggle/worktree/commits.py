@@ -51,7 +51,7 @@ class FileChange(Struct, frozen=True, kw_only=True):
         return self.mode == ABSENT
 
     @property
-    def is_file(self) -> bool:
+    def is_regular_file(self) -> bool:
         """Whether the candidate has a regular file at this path, executable or not."""
         return self.mode.startswith("100")
 
@@ -80,15 +80,17 @@ DEPTH_MAX = 256
 _TreePair = tuple[str | None, str | None]
 """The tree IDs of a directory before and after a change; None if it does not exist."""
 _SIZE_CHECKED: set[tuple[str, str | None, str]] = set()
-"""The commits that passed `check_tree_size` in this process. A race checks each many times."""
+"""The commits that passed `enforce_changed_file_limit` in this process. A race checks each many
+times.
+"""
 
 
 def run_diff_tree(repository: Repository, base: str | None, commit: str, *options: str) -> bytes:
-    """Return the output of `git diff-tree` for two commits, after `check_tree_size`.
+    """Return the output of `git diff-tree` for two commits, after `enforce_changed_file_limit`.
 
     This is a plumbing command, so the user's `git diff` settings do not affect it.
     """
-    check_tree_size(repository, base, commit)
+    enforce_changed_file_limit(repository, base, commit)
     args = ("diff-tree", "-r", "--no-ext-diff", "--no-textconv", *options)
     return open_common_git(repository).run(
         "-c", "core.quotePath=false", *args, base or EMPTY_TREE, commit
@@ -96,12 +98,12 @@ def run_diff_tree(repository: Repository, base: str | None, commit: str, *option
 
 
 def run_ls_tree(repository: Repository, commit: str, *options: str) -> bytes:
-    """Return the NUL-terminated output of `git ls-tree -r`, after `check_tree_size`."""
-    check_tree_size(repository, None, commit)
+    """Return the NUL-terminated output of `git ls-tree -r`, after `enforce_changed_file_limit`."""
+    enforce_changed_file_limit(repository, None, commit)
     return open_common_git(repository).run("ls-tree", "-r", "-z", "--full-tree", *options, commit)
 
 
-def check_tree_size(repository: Repository, base: str | None, commit: str) -> None:
+def enforce_changed_file_limit(repository: Repository, base: str | None, commit: str) -> None:
     """Raise `limit` if `commit` differs from `base` in too many files to process.
 
     Without a base, every file counts. Trees that git does not have are not counted.
@@ -207,7 +209,7 @@ def is_tracked_or_ignored(repository: Repository, directory: str) -> bool:
     return ignore_status == 0 or bool(git.run("ls-files", "--", relative_dir))
 
 
-def import_revision(repository: Repository, source: Repository, revision: str) -> str:
+def resolve_and_fetch_revision(repository: Repository, source: Repository, revision: str) -> str:
     """Resolve `revision` in `source`, and fetch the commit from there if it is another clone."""
     commit = Git(source.git_dir).resolve_commit(revision)
     if os.path.realpath(source.common_dir) != os.path.realpath(repository.common_dir):
@@ -296,7 +298,9 @@ def restrict_changes_to_path(repository: Repository, base: str, tree: str, path:
     return write_modified_tree(repository, base, tree_entries, removed=changed.split(b"\0")[:-1])
 
 
-def revert_paths(repository: Repository, base: str, commit: str, paths: Sequence[str]) -> str:
+def commit_with_paths_reverted(
+    repository: Repository, base: str, commit: str, paths: Sequence[str]
+) -> str:
     """Return a commit like `commit`, but with `paths` as they are in `base`."""
     if not paths:
         return commit
@@ -330,7 +334,9 @@ def measure_change_size(repository: Repository, base: str | None, commit: str) -
         )
         large |= {path: size for (path, _), size in with_sizes if size > DIFFED_BYTES_MAX}
     reduced_commit = (
-        revert_paths(repository, base, commit, list(large)) if base and large else commit
+        commit_with_paths_reverted(repository, base, commit, list(large))
+        if base and large
+        else commit
     )
     return len(build_contextless_diff(repository, base, reduced_commit).encode()) + sum(
         large.values()

@@ -112,7 +112,7 @@ def count_changed_lines(
     if base is None or not commit_ids:
         return {}
     for commit_id in commit_ids:
-        commits.check_tree_size(repository, base, commit_id)
+        commits.enforce_changed_file_limit(repository, base, commit_id)
     query = "".join(f"{commit_id} {base}\n" for commit_id in commit_ids).encode()
     diff_args = ("diff-tree", "-r", "--stdin", "--no-ext-diff", "--no-textconv", "--numstat", "-M")
     counts = dict.fromkeys(commit_ids, (0, 0))
@@ -266,7 +266,9 @@ def find_sensitive_files(
     for change in changes:
         if change.is_deleted or change.is_submodule:
             continue
-        classification = _classify_by_content(change, read_blob) or _classify_by_path(change.path)
+        classification = _classify_sensitive_content(change, read_blob) or _classify_sensitive_path(
+            change.path
+        )
         if classification is None and change.mode == EXECUTABLE != change.old_mode:
             classification = "is now executable", False
         if classification is not None:
@@ -288,7 +290,7 @@ def find_sensitive_files_in_commit(
     )
 
 
-def _classify_by_path(path: str) -> tuple[str, bool] | None:
+def _classify_sensitive_path(path: str) -> tuple[str, bool] | None:
     return next(
         (
             (kind.description, kind.needs_confirmation)
@@ -299,7 +301,7 @@ def _classify_by_path(path: str) -> tuple[str, bool] | None:
     )
 
 
-def _classify_by_content(
+def _classify_sensitive_content(
     change: FileChange, read_blob: Callable[[str], bytes]
 ) -> tuple[str, bool] | None:
     if change.mode == LINK:

@@ -98,7 +98,9 @@ def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
     return digest.hexdigest()
 
 
-def restore_definitions(repository: Repository, hooks: CommitHooks, base: str, commit: str) -> str:
+def commit_with_base_hook_definitions(
+    repository: Repository, hooks: CommitHooks, base: str, commit: str
+) -> str:
     """Return `commit` with the hook definitions of `base`, so it cannot pick its own checks."""
     changed = [
         change.path
@@ -108,7 +110,7 @@ def restore_definitions(repository: Repository, hooks: CommitHooks, base: str, c
             for path in hooks.definitions
         )
     ]
-    return commits.revert_paths(repository, base, commit, changed)
+    return commits.commit_with_paths_reverted(repository, base, commit, changed)
 
 
 def install_hooks(repository: Repository, hooks: CommitHooks, checkout: Worktree) -> list[str]:

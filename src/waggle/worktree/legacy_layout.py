@@ -19,7 +19,7 @@ from waggle.worktree.run_dirs import TreeGit, Worktree
 
 def is_legacy_run_dir(directory: str) -> bool:
     """Return whether `directory` is a complete run directory of an earlier version."""
-    initial_index = Worktree(run_dir=directory, base="").initial_index
+    initial_index = Worktree(run_dir=directory, base="").initial_index_path
     return any(map(os.path.exists, (f"{directory}.ready", f"{directory}/whole"))) and not (
         os.path.exists(initial_index)
     )
@@ -35,7 +35,9 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
     if os.path.isdir(backup_dir) and not os.path.exists(directory):
         os.rename(backup_dir, directory)
     if os.path.exists(f"{directory}.ready"):
-        new_worktree = run_dirs.create_worktree(repository, _clear_path(f"{directory}.new"), base)
+        new_worktree = run_dirs.create_worktree(
+            repository, _remove_dir_and_return_path(f"{directory}.new"), base
+        )
         for name in os.listdir(new_worktree.tree):
             if name != ".git":
                 remove_path(repository, os.path.join(new_worktree.tree, name))
@@ -53,10 +55,10 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
     with contextlib.suppress(FileNotFoundError):  # no index was written yet
         os.remove(tree.index)
     TreeGit(repository, tree).run("read-tree", "--reset", base)
-    os.rename(tree.index, tree.initial_index)
+    os.rename(tree.index, tree.initial_index_path)
 
 
-def _clear_path(directory: str) -> str:
+def _remove_dir_and_return_path(directory: str) -> str:
     run_dirs.remove_run_dir(directory)
     return directory
 

@@ -38,7 +38,7 @@ def get_object_path(store: str, oid: str) -> str:
 
 def find_pointers(repository: Repository, files: Iterable[FileChange]) -> dict[str, str]:
     """Return the object ID, by path, of each of `files` that is an LFS pointer."""
-    regular_files = [change for change in files if change.is_file]
+    regular_files = [change for change in files if change.is_regular_file]
     with_sizes = zip(
         regular_files,
         get_object_sizes(repository, [change.blob for change in regular_files]),

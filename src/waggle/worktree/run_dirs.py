@@ -88,7 +88,7 @@ class Worktree(Struct, frozen=True, kw_only=True):
         return self._get_path("index")
 
     @property
-    def initial_index(self) -> str:
+    def initial_index_path(self) -> str:
         """A copy of the index from when the checkout finished.
 
         After a crash, only a tree that has this file is reused. It is also the only record of what
@@ -186,9 +186,9 @@ def create_worktree(
             file.write(read_global_excludes(settings))
     git = TreeGit(repository, worktree)
     if lower is not None:
-        _check_out_differences(repository, worktree, lower)
+        _check_out_overlay_differences(repository, worktree, lower)
     elif plain:
-        _check_out_plain(repository, worktree)
+        _check_out_all_files(repository, worktree)
     else:
         # As in the user's own checkout, nothing needs to be synced to disk, and Git LFS pointers
         # whose content is unavailable stay pointers.
@@ -198,15 +198,15 @@ def create_worktree(
     if content is not None:  # the agent's repository may not see the objects of `content`
         agent_index = os.path.join(worktree.tree, ".git", "index")
         git.run("read-tree", commit, env={"GIT_INDEX_FILE": agent_index})
-    shutil.copy2(worktree.index, f"{worktree.initial_index}.new")
-    os.replace(f"{worktree.initial_index}.new", worktree.initial_index)
+    shutil.copy2(worktree.index, f"{worktree.initial_index_path}.new")
+    os.replace(f"{worktree.initial_index_path}.new", worktree.initial_index_path)
     return worktree
 
 
 def reopen_worktree(directory: str, base: str) -> Worktree | None:
     """Return the worktree that a crashed run left in `directory`, or None if it is incomplete."""
     worktree = Worktree(run_dir=directory, base=base)
-    if not os.path.exists(worktree.initial_index):
+    if not os.path.exists(worktree.initial_index_path):
         return None
     reset_index(worktree)
     return worktree
@@ -219,7 +219,7 @@ def reset_index(tree: Worktree) -> None:
     """
     with contextlib.suppress(FileNotFoundError):  # it was not locked
         os.remove(f"{tree.index}.lock")
-    shutil.copy2(tree.initial_index, tree.index)
+    shutil.copy2(tree.initial_index_path, tree.index)
 
 
 def read_git_config(repository: Repository) -> dict[str, str]:
@@ -391,18 +391,18 @@ def reset_worktree(repository: Repository, tree: Worktree) -> None:
     git = PlainGit(repository, tree)
     git.run("read-tree", tree.base)
     git.run_with_status("update-index", "-q", "--refresh", ok_statuses=(0, 1))
-    _check_out_plain(repository, tree)
+    _check_out_all_files(repository, tree)
     git.run("clean", "--quiet", "-ffd")
 
 
-def _check_out_plain(repository: Repository, tree: Worktree) -> None:
+def _check_out_all_files(repository: Repository, tree: Worktree) -> None:
     """Write all files exactly as they are in the tree's commit, and resolve Git LFS pointers."""
     git = PlainGit(repository, tree)
     git.run("-c", "core.fsync=none", "read-tree", "--reset", "-u", tree.base)
     _resolve_lfs_pointers(repository, tree)
 
 
-def _check_out_differences(repository: Repository, tree: Worktree, lower: Worktree) -> None:
+def _check_out_overlay_differences(repository: Repository, tree: Worktree, lower: Worktree) -> None:
     """Write the files that differ from `lower`, and mark deleted ones with overlay whiteouts."""
     git = PlainGit(repository, tree)
     git.run("read-tree", "--reset", tree.base)

@@ -80,7 +80,7 @@ def recover_interrupted_applies(repository: Repository, log_dir: str) -> None:
         if partial_dir in _list_record_dirs(log_dir):
             record = read_record(partial_dir)
             if (
-                list_edited_files(repo_root, record)
+                list_files_edited_since_apply(repo_root, record)
                 or _ChangeHistory(repository, partial_dir, record).committed
             ):
                 os.rename(partial_dir, partial_dir.removesuffix(_PARTIAL_SUFFIX))
@@ -150,7 +150,7 @@ def read_record(record_dir: str) -> AppliedRecord:
         return msgspec.json.decode(file.read(), type=AppliedRecord)
 
 
-def record_closing_entry(record_dir: str, entry: str) -> None:
+def record_task_done_entry(record_dir: str, entry: str) -> None:
     """Record the log entry that marked the task as done."""
     _write_record(record_dir, msgspec.structs.replace(read_record(record_dir), closed=entry))
 
@@ -161,7 +161,7 @@ def _list_record_dirs(log_dir: str) -> list[str]:
     return [path for path in paths if os.path.exists(os.path.join(path, _RECORD_FILE))]
 
 
-def find_latest_record(
+def find_latest_record_dir(
     log_dir: str, task: str | None = None, candidate: str | None = None
 ) -> str | None:
     """Return the directory of the latest record, optionally of one task or candidate."""
@@ -178,7 +178,7 @@ def prune_old_records(log_dir: str) -> None:
         shutil.rmtree(record_dir)
 
 
-def list_edited_files(repo_root: str, record: AppliedRecord) -> list[str]:
+def list_files_edited_since_apply(repo_root: str, record: AppliedRecord) -> list[str]:
     """Return the files that match neither their applied version nor their previous version."""
     paths = {os.fsdecode(file.path): file for file in record.files}
     return [
@@ -199,7 +199,9 @@ def undo_apply(repository: Repository, record_dir: str) -> list[str]:
     merged = _revert_in_edited_files(
         Git(repository.git_dir, repo_root), repo_root, record_dir, record
     )
-    if conflicting := [path for path in list_edited_files(repo_root, record) if path not in merged]:
+    if conflicting := [
+        path for path in list_files_edited_since_apply(repo_root, record) if path not in merged
+    ]:
         raise WaggleError(
             "would_lose",
             f"edited since it was applied: {format_paths(conflicting)}",
@@ -222,7 +224,7 @@ def _revert_in_edited_files(
         {os.fsdecode(changed_file.path): n for n, changed_file in enumerate(record.files)},
         {},
     )
-    for path in list_edited_files(repo_root, record):
+    for path in list_files_edited_since_apply(repo_root, record):
         full_path, name = os.path.join(repo_root, path), str(index_by_path[path])
         before, after = (
             os.path.join(record_dir, "before", name),

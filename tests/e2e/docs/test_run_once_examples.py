@@ -107,7 +107,7 @@ def test_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) -> None:
 def test_documented_settings_are_valid(tmp_path: Path) -> None:
     (text,) = extract_code_blocks("toml", "Let agents request effects")
     (tmp_path / requests.OFFERS_FILE).write_text(text)
-    offer = requests.load_offers(str(tmp_path))["deploy"]
+    offer = requests.load_offered_effects(str(tmp_path))["deploy"]
     assert requests.build_command(offer, ["version=1.4"]) == ["./deploy.sh", "1.4"]
     documented = tomllib.loads(text)["deploy"]
     default = requests.Offer(run=())

@@ -72,7 +72,7 @@ class CoordinatorDevice:
             signature="",
         )
         signed = msgspec.structs.replace(body, made=timestamp + forged)
-        signature = sign_message(key, signed.said(self.space.name), signed.SEAL)
+        signature = sign_message(key, signed.get_bytes_to_sign(self.space.name), signed.SEAL)
         self.space.append(Draft(body=msgspec.structs.replace(body, signature=signature)), ANN)
 
     def poll_until_idle(self) -> None:

@@ -194,7 +194,7 @@ def test_result_that_looks_like_a_secret_stays_local(space: Space) -> None:
 
 
 def test_effect_on_a_lost_device_reruns_once_resolved(top: Path, space: Space) -> None:
-    lost = effects.begin_attempt(
+    lost = effects.build_next_attempt(
         None,
         command_digest="",
         run="00",

@@ -33,7 +33,7 @@ def test_race_timeline_and_transcripts_are_readable(workspace: Workspace) -> Non
         ("ann", "done", "done"),
         ("ben", "done", "done"),
     ]
-    assert all(lane.work_phases and lane.is_good and lane.saved for lane in timeline.lanes)
+    assert all(lane.agent_running_phases and lane.is_good and lane.saved for lane in timeline.lanes)
 
     transcript = workspace.json("transcript", "ann")
     assert (transcript["agent"], transcript["slot"], transcript["status"], transcript["total"]) == (

@@ -11,7 +11,7 @@ from waggle.log.entry import Agent
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import Check
 from waggle.space import Draft, LocalSpace
-from waggle.state.costs import compute_spend_since, rank_agents_by_price
+from waggle.state.costs import rank_agents_by_price, sum_spend_microusd_since
 from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.task_entries import TaskAdd
 
@@ -47,16 +47,16 @@ def test_spent_filters_by_time_and_replica(world: World) -> None:
     record_run(space, task, "claude", 0.25, passed=False)
     record_run(space, task, "codex", None, passed=True)
     now = world.clock()
-    assert compute_spend_since(space.refresh_view(), 0) == 1_750_000
-    assert compute_spend_since(space.refresh_view(), now - HOUR_MS) == 250_000
-    assert compute_spend_since(space.refresh_view(), now + 1) == 0
-    assert compute_spend_since(space.refresh_view(), 0, replicas=["f" * 32]) == 0
+    assert sum_spend_microusd_since(space.refresh_view(), 0) == 1_750_000
+    assert sum_spend_microusd_since(space.refresh_view(), now - HOUR_MS) == 250_000
+    assert sum_spend_microusd_since(space.refresh_view(), now + 1) == 0
+    assert sum_spend_microusd_since(space.refresh_view(), 0, replicas=["f" * 32]) == 0
     # A run that was paused and resumed is billed once.
     for dollars in (1, 3):
         end = RunEnd(task=task, slot=9, status="paused", cost_microusd=dollars * 1_000_000)
         space.append(Draft(body=end), ANN)
     space.append(Draft(body=RunPlan(task=task, slot=9, name="x", command="x")), ANN)
-    assert compute_spend_since(space.refresh_view(), 0) == 4_750_000
+    assert sum_spend_microusd_since(space.refresh_view(), 0) == 4_750_000
     # Absurdly large costs do not overflow the sum.
     absurd = [
         Draft(body=body)
@@ -67,7 +67,7 @@ def test_spent_filters_by_time_and_replica(world: World) -> None:
         )
     ]
     space.append_all(absurd, ANN)
-    assert compute_spend_since(space.refresh_view(), 0) > 2**63
+    assert sum_spend_microusd_since(space.refresh_view(), 0) > 2**63
 
 
 def test_agents_are_ordered_by_cost_per_accepted_candidate(world: World) -> None:

@@ -254,8 +254,8 @@ def test_user_defined_table_is_left_unchanged() -> None:
 
 def test_manual_snippet_matches_generated_config() -> None:
     assert isinstance(ENTRY, JsonEntry)
-    assert json.loads(ENTRY.manual_hint) == json.loads(add_part(ENTRY, None))
-    assert tomllib.loads(TABLE.manual_hint) == tomllib.loads(add_part(TABLE, None))
+    assert json.loads(ENTRY.manual_edit_hint) == json.loads(add_part(ENTRY, None))
+    assert tomllib.loads(TABLE.manual_edit_hint) == tomllib.loads(add_part(TABLE, None))
 
 
 # --- agent instructions ------------------------------------------------------------------------

@@ -48,7 +48,7 @@ from waggle.sync.replication_status import (
     Part,
     RemoteStatus,
     merge_statuses,
-    read_saved_statuses,
+    read_raw_remote_statuses,
     save_remote_statuses,
 )
 
@@ -127,7 +127,7 @@ def test_lookups_by_id_do_not_scan_tables(
     append_entry(space, Candidate(task=task, result="0" * 64, size=1, text="x"), BOB)
     db, statements = space.refresh_view(), list[str]()
     call = Context(cwd=str(space.repository.work_tree), environ={}, runtime=world.runtime)
-    call.borrow_space(space)
+    call.use_already_open_space(space)
     db.set_trace_callback(statements.append)
     command(call)
     db.set_trace_callback(None)
@@ -254,19 +254,19 @@ def make_remote_status(at_ms: int, error: str | None = None) -> dict[str, Remote
 
 def test_last_success_is_kept_after_failed_sync(tmp_path: Path) -> None:
     store = str(tmp_path)
-    assert read_saved_statuses(store, "main") == {}
+    assert read_raw_remote_statuses(store, "main") == {}
     save_remote_statuses(store, "main", make_remote_status(1000))
     save_remote_statuses(store, "main", make_remote_status(2000, "slow"))
-    (last,) = read_saved_statuses(store, "main").values()
+    (last,) = read_raw_remote_statuses(store, "main").values()
     assert (last.tried_ms, last.done_ms, last.trouble) == (2000, 1000, "slow")
-    assert read_saved_statuses(store, "elsewhere") == {}
+    assert read_raw_remote_statuses(store, "elsewhere") == {}
 
 
 def test_truncated_sync_record_is_ignored(tmp_path: Path) -> None:
     save_remote_statuses(str(tmp_path), "main", make_remote_status(1000))
     (path,) = tmp_path.rglob("*.json")
     path.write_bytes(path.read_bytes()[:5])
-    assert read_saved_statuses(str(tmp_path), "main") == {}
+    assert read_raw_remote_statuses(str(tmp_path), "main") == {}
 
 
 def test_unwritable_sync_record_is_not_an_error(tmp_path: Path) -> None:

@@ -65,7 +65,7 @@ class Simulation:
         directory = str(self.pages[device].parent)
         space = self.spaces[device]
         call = Context(cwd=directory, environ={}, runtime=space.runtime, acting=agent)
-        call.borrow_space(space)
+        call.use_already_open_space(space)
         return call
 
     # --- people --------------------------------------------------------------------------------

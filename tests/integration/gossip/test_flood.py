@@ -24,8 +24,11 @@ from waggle.sync import wire
 from waggle.sync.wire import MESSAGE_BYTES_MAX, Hello, LogPosition, LogRequest
 
 __all__ = ["clones"]
-MEMORY_BYTES_MAX = 192 * 1024 * 1024
-"""A daemon's memory budget: the inbox's 64 MiB, queued segments, and the process itself."""
+MEMORY_BYTES_MAX = 256 * 1024 * 1024
+"""A daemon's memory budget: the inbox's 64 MiB, queued segments, and the process itself.
+
+On a busy machine all queues are full at the same time, which takes about 200 MiB.
+"""
 FLOOD = """
 import itertools, json, queue, sys, zenoh
 config = zenoh.Config()

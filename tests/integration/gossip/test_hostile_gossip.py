@@ -301,7 +301,7 @@ def build_segment_message(objects: Objects, oid: str, replica: str) -> SegmentMe
         for is_tree, child in entries:
             if is_tree:
                 pending_trees.append(child)
-            elif child not in seen and objects.is_readable(child):
+            elif child not in seen and objects.is_object_readable(child):
                 seen.add(child)
                 blobs.append(objects.read_bytes(child))
     return SegmentMessage(

@@ -13,7 +13,11 @@ from waggle.sandbox import backend
 from waggle.sandbox.base import SandboxAccess
 from waggle.testrunner import runner
 from waggle.workqueue import commit_hooks
-from waggle.workqueue.commit_hooks import HookOutcome, describe_commit_rules, run_commit_hooks
+from waggle.workqueue.commit_hooks import (
+    HookOutcome,
+    build_commit_hook_prompt_hint,
+    run_commit_hooks,
+)
 
 TRAILER = f"Waggle-Result: {'a' * 64}\n"
 MESSAGE = f"feat: add b\n\n{TRAILER}"
@@ -54,7 +58,7 @@ def project(tmp_path: Path) -> Project:
 def test_nothing_runs_without_hooks(project: Project) -> None:
     assert project.try_change({"b.txt": "b \n"}) == HookOutcome(message=MESSAGE)
     assert not (project.directory / "hooks.log").exists()
-    assert describe_commit_rules(find_repository(str(project.repo_root), {})) == ""
+    assert build_commit_hook_prompt_hint(find_repository(str(project.repo_root), {})) == ""
 
 
 @pytest.mark.parametrize("sandboxed", [True, False])
@@ -89,7 +93,9 @@ def test_message_hooks_see_the_signoff_and_edit_the_message_once(project: Projec
     assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=edited)
     assert project.try_change({"b.txt": "b\n"}, edited) == HookOutcome(message=edited)
     assert "commit-msg hook refused" in project.try_change({"b.txt": "b\n"}, "add b\n").rejection
-    assert "commit-msg" in describe_commit_rules(find_repository(str(project.repo_root), {}))
+    assert "commit-msg" in build_commit_hook_prompt_hint(
+        find_repository(str(project.repo_root), {})
+    )
     project.add_hook(".git/hooks/commit-msg", "exit 1")
     assert project.try_change({"b.txt": "b\n"}).rejection
 

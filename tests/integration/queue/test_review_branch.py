@@ -14,7 +14,7 @@ from waggle.git.pack import compute_object_id
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
 from waggle.state.branch import Blame
-from waggle.workqueue.blame import apply_test_count_guard, resolve_blame
+from waggle.workqueue.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
 from waggle.workqueue.branch import Branch, build_branches
 from waggle.workqueue.model import QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.scheduler import compute_task_states
@@ -77,7 +77,9 @@ class Queue:
 
     @property
     def queue_state(self) -> QueueState:
-        return resolve_blame(QueueState(tasks=self.tasks, candidates=self.candidates), self.target)
+        return mark_blamed_candidates(
+            QueueState(tasks=self.tasks, candidates=self.candidates), self.target
+        )
 
     def build(self) -> tuple[Branch, Branch]:
         return build_branches(self.merge_cache, self.queue_state, self.target, [])
@@ -266,5 +268,5 @@ def test_a_tree_must_run_the_tests_that_its_candidates_promise(
     queue_state = replace(
         queue.queue_state, passing=frozenset(test_counts), test_counts=test_counts
     )
-    guarded = apply_test_count_guard(queue_state, queue.build()[0], ["target", "a", "ab"])
+    guarded = fail_trees_with_too_few_tests(queue_state, queue.build()[0], ["target", "a", "ab"])
     assert ("ab" in guarded.passing, "ab" in guarded.failing) == (passes, not passes)

@@ -76,16 +76,16 @@ class FakeSleepClock:
 def test_store_has_its_own_writes_immediately(world: World) -> None:
     first = world.open_space()
     world.add_task(first)
-    FakeSleepClock().wait(first, session_wait.get_write_token(first), 0)
+    FakeSleepClock().wait(first, session_wait.get_own_log_session_token(first), 0)
     assert decode_token(session_wait.get_view_token(first)) == decode_token(
-        session_wait.get_write_token(first)
+        session_wait.get_own_log_session_token(first)
     )
 
 
 def test_other_store_waits_until_the_timeout_and_reports_what_is_missing(world: World) -> None:
     first, second = world.open_space("one"), world.open_space("two")
     world.add_task(first)
-    token, clock = session_wait.get_write_token(first), FakeSleepClock()
+    token, clock = session_wait.get_own_log_session_token(first), FakeSleepClock()
     with pytest.raises(WaggleError, match=first.replica[:12]) as caught:
         clock.wait(second, token, 5)
     assert caught.value.code == "behind"
@@ -103,7 +103,9 @@ def test_arriving_entries_end_the_wait(world: World) -> None:
     def sleep(_seconds: float) -> None:
         world.fetch_logs(second, first)
 
-    session_wait.wait_for_token(second, session_wait.get_write_token(first), 60, lambda: 0.0, sleep)
+    session_wait.wait_for_token(
+        second, session_wait.get_own_log_session_token(first), 60, lambda: 0.0, sleep
+    )
 
 
 def test_token_from_a_different_history_is_never_satisfied(world: World) -> None:

@@ -130,7 +130,7 @@ def test_segment_keeps_candidate_commit_reachable(world: World, space: LocalSpac
     ]
     world.git(space.repository, "reflog", "expire", "--expire=now", "--all")
     world.git(space.repository, "gc", "-q", "--prune=now")
-    assert space.objects.is_readable(commit)
+    assert space.objects.is_object_readable(commit)
     assert verify_logs(space).sound
 
 
@@ -142,7 +142,7 @@ def test_segments_pushed_with_plain_git_verify_elsewhere(world: World, space: Lo
     world.git(other.repository, "fetch", "-q", bare.git_dir, "refs/waggle/*:refs/waggle/*")
     assert other.discover_logs() == []
     assert other.compute_digest() == space.compute_digest()
-    assert other.objects.is_readable(commit)
+    assert other.objects.is_object_readable(commit)
     report = verify_logs(other)
     assert report.sound
     assert (report.logs, report.frames, report.entries) == (1, 2, 2)

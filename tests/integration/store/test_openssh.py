@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from tests.unit.log.test_sshsig import KEY, PUBLIC, SIGNED
 
-from waggle.log.sshsig import format_public_key, verify_message
+from waggle.log.sshsig import format_public_key, verify_and_get_public_key
 
 
 @pytest.mark.skipif(shutil.which("ssh-keygen") is None, reason="ssh-keygen is not installed")
@@ -33,7 +33,7 @@ def test_signatures_interoperate_with_openssh(tmp_path: Path) -> None:
     )
     openssh_signature = (tmp_path / "message.sig").read_text()
     assert openssh_signature.strip() == SIGNED
-    assert verify_message(openssh_signature, b"message") == PUBLIC
+    assert verify_and_get_public_key(openssh_signature, b"message") == PUBLIC
     subprocess.run(
         ["ssh-keygen", "-Y", "verify", "-n", "git", "-I", "me", "-f", signers, "-s",
          tmp_path / "message.sig"],

@@ -123,7 +123,7 @@ def test_discarded_and_unused_environments_are_removed_only_on_request(project: 
 
     async def prepare_three() -> list[str]:
         envs = [await cache.prepare(project.base), await cache.prepare(other)]
-        await cache.discard(project.base)
+        await cache.invalidate_environment(project.base)
         envs.append(await cache.prepare(project.base))
         return [env.prepared.tree for env in envs if env.prepared]
 

@@ -24,10 +24,10 @@ def test_missing_trees_are_counted_once_they_arrive(tmp_path: Path) -> None:
     subtree = host.git("rev-parse", f"{nested}:0")
     object_path = host.repo_root / ".git/objects" / subtree[:2] / subtree[2:]
     os.rename(object_path, tmp_path / "away")
-    commits.check_tree_size(repository, None, nested)
+    commits.enforce_changed_file_limit(repository, None, nested)
     os.rename(tmp_path / "away", object_path)
     with pytest.raises(WaggleError, match="more than"):
-        commits.check_tree_size(repository, None, nested)
+        commits.enforce_changed_file_limit(repository, None, nested)
 
 
 class ScratchRepository:
@@ -66,7 +66,7 @@ def test_huge_file_is_measured_without_diffing(
     full_size = commits.measure_change_size(git.repository, base, commit)
     assert full_size == len(commits.build_contextless_diff(git.repository, base, commit))
     monkeypatch.setattr(commits, "DIFFED_BYTES_MAX", 1000)
-    rest = commits.revert_paths(git.repository, base, commit, ["grows", "goes"])
+    rest = commits.commit_with_paths_reverted(git.repository, base, commit, ["grows", "goes"])
     small = len(commits.build_contextless_diff(git.repository, base, rest))
     assert commits.measure_change_size(git.repository, base, commit) == small + 12_000 + 10_000
 
@@ -79,7 +79,7 @@ def test_paths_can_be_reverted_in_a_sha256_repository(tmp_path: Path) -> None:
         (tmp_path / f"new{text}").write_text(text)
         commit_ids.append(git.commit())
     base, commit = commit_ids
-    slim = commits.revert_paths(git.repository, base, commit, ["old"])
+    slim = commits.commit_with_paths_reverted(git.repository, base, commit, ["old"])
     assert git("diff", "--name-only", base, slim) == "new2"
-    both = commits.revert_paths(git.repository, base, commit, ["old", "new2"])
+    both = commits.commit_with_paths_reverted(git.repository, base, commit, ["old", "new2"])
     assert commits.get_tree_id(git.repository, both)

@@ -18,7 +18,13 @@ from typing import Any, Protocol, cast
 from tests.support.git.memory import MemoryRepo
 
 from waggle.git.libgit2 import Objects
-from waggle.git.remote import LocalState, RejectedRef, Remote, list_log_refs, plan_fetch
+from waggle.git.remote import (
+    LocalState,
+    RejectedRef,
+    Remote,
+    compute_mirror_after_fetch,
+    list_log_refs,
+)
 from waggle.git.remote_errors import FailureKind, make_remote_failure
 from waggle.git.repo import Repo
 from waggle.git.transport import FetchResult, PushResult, RefPushResult, Transport
@@ -142,18 +148,18 @@ class MemoryTransport:
         inside = {
             name: oid for name, oid in advertised.items() if name.startswith(tuple(directories))
         }
-        now = plan_fetch(known, inside, directories)
+        now = compute_mirror_after_fetch(known, inside, directories)
         wanted = {
             name: oid
             for name in list_log_refs(now, directories)
             for oid in (now.refs[name],)
-            if known.mirror.refs.get(name) != oid or not self._local.is_readable(oid)
+            if known.mirror.refs.get(name) != oid or not self._local.is_object_readable(oid)
         }
         lost = [name for name, oid in wanted.items() if not copy_objects(hub, self._local, oid)]
         failure = make_remote_failure("hostile", "an object is missing")
         return FetchResult(
             failure=None,
-            mirror=now.with_rejected({n: RejectedRef(wanted[n], failure) for n in lost}),
+            mirror=now.with_refs_marked_bad({n: RejectedRef(wanted[n], failure) for n in lost}),
         )
 
     def detect_hidden_ref(self, remote: Remote, name: str) -> None:
@@ -204,7 +210,7 @@ def copy_objects(source: MemoryRepo, target: MemoryRepo, oid: str) -> bool:
     """Copy the objects of a commit that the target lacks, and return whether all existed."""
     known = target.find_reachable(target.refs.list_refs().values())
     new = [object_id for object_id in source.find_reachable([oid], known) if object_id not in known]
-    if not all(map(source.is_readable, new)):
+    if not all(map(source.is_object_readable, new)):
         return False
     for object_id in new:
         target.write_object(*source.read_object(object_id))

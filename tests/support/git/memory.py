@@ -31,7 +31,7 @@ class MemoryRefs(Refs):
             if not prefixes or f"{name}/".startswith(full_prefixes)
         }
 
-    list_rare_refs = list_refs
+    list_refs_likely_absent = list_refs
 
     def get(self, name: str) -> str | None:
         """Return the object id of a ref, or None."""
@@ -44,7 +44,7 @@ class MemoryRefs(Refs):
     def compare_and_swap_all(self, updates: Sequence[RefUpdate]) -> None:
         """Compare and swap many refs atomically."""
         for name, new, old in updates:
-            if self._oids.get(name) != old or not self._repo.is_readable(new):
+            if self._oids.get(name) != old or not self._repo.is_object_readable(new):
                 raise GitFailedError(("update-ref", name, new), 128, f"cannot lock ref '{name}'")
         self._oids.update((name, new) for name, new, _ in updates)
 

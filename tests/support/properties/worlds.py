@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from msgspec import Struct
 from tests.support.properties import fact_entries, task_entries
 
-from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.chain import make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import format_public_key, sign_message
@@ -84,7 +84,9 @@ class Log:
         """Append a line and return its id."""
         self.at = max(self.at + 1, at)
         self.lines.append(prepend_timestamp(self.at, encoded))
-        links, refusal = validate_lines(make_initial_head(SPACE, self.replica), self.lines[:])
+        links, refusal = parse_lines_until_invalid(
+            make_initial_head(SPACE, self.replica), self.lines[:]
+        )
         assert refusal is None
         self.ids.append(links[-1].id)
         return self.ids[-1]
@@ -261,7 +263,7 @@ def _sign_statement(world: EntryGenerator, statement: StatementT) -> StatementT:
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    signature = sign_message(key(signer), unsigned.get_bytes_to_sign(space), unsigned.SEAL)
     signed = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
         signed = msgspec.structs.replace(signed, made=made + 1)
@@ -294,7 +296,7 @@ def _answer(world: EntryGenerator) -> Answer:
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    signature = sign_message(key(signer), unsigned.get_bytes_to_sign(space), unsigned.SEAL)
     signed = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
         signed = msgspec.structs.replace(signed, value="[]")
@@ -322,7 +324,7 @@ def _trust_decision(
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    signature = sign_message(key(signer), unsigned.get_bytes_to_sign(space), unsigned.SEAL)
     decision = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
         decision = msgspec.structs.replace(decision, made=decision.made + 1)
@@ -553,7 +555,7 @@ class GeneratedWorld(Struct, frozen=True):
 
 def decode_entries(replica: str, lines: Sequence[bytes]) -> list[Entry]:
     """Return the valid entries of known kinds in a log."""
-    links, refusal = validate_lines(make_initial_head(SPACE, replica), lines)
+    links, refusal = parse_lines_until_invalid(make_initial_head(SPACE, replica), lines)
     assert refusal is None
     entries = []
     for link in links:

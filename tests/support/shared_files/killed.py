@@ -23,6 +23,6 @@ with (
     open_synchronizer(space, long_running=True) as sharer,
 ):
     for _ in range(4):
-        sharer.reader.scan(sharer.store.list_shared_paths())
+        sharer.reader.scan_for_changes(sharer.store.list_shared_paths())
         sharer.sync_files(now / 1000)
         now += 3000

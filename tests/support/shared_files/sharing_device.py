@@ -45,7 +45,7 @@ class SharingDevice:
         os.makedirs(os.path.dirname(self.get_path(name)), exist_ok=True)
         with open(self.get_path(name), "w", encoding="utf-8", newline="") as file:
             file.write(text)
-        self.reader.scan(self.store.list_shared_paths())
+        self.reader.scan_for_changes(self.store.list_shared_paths())
 
     def read(self, name: str = "MEMORY.md") -> str | None:
         """Read a file as a program would. Return None if it does not exist."""
@@ -58,7 +58,7 @@ class SharingDevice:
     def advance(self, seconds: float = 3) -> None:
         """Advance the clock and synchronize the files."""
         self.world.clock.advance_ms(int(seconds * 1000))
-        self.reader.scan(self.store.list_shared_paths())
+        self.reader.scan_for_changes(self.store.list_shared_paths())
         for _ in range(2):  # the first pass saves and the second writes back
             self.synchronizer.sync_files(self.world.clock() / 1000)
 

@@ -14,7 +14,7 @@ from random import Random
 
 from msgspec import Struct, structs
 
-from waggle.textmerge.base_version import FileVersion, Reading, classify_readings
+from waggle.textmerge.base_version import FileVersion, Reading, infer_changes_and_extend_history
 from waggle.textmerge.merge import Text, merge_text
 
 MARK = re.compile(r"\[k(\d+)\.(\d+)\]")
@@ -67,9 +67,12 @@ class Device:
     def tick(self, now: float) -> None:
         """Save settled changes, and write incoming changes back."""
         if self._pending and now - self._last_write >= SAVE_DELAY_S:
-            changes, self._pending = [*classify_readings(self._history, self._pending)], []
+            changes, self._pending = (
+                [*infer_changes_and_extend_history(self._history, self._pending)],
+                [],
+            )
             for change in changes:
-                if change.is_save or not self.merges:
+                if change.should_publish or not self.merges:
                     stamp = max([now, *(at + 1e-6 for at, _ in self.saves)])
                     self.receive_saves({(stamp, self.name): (change.base, change.text)})
         if (

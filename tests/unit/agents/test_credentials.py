@@ -12,7 +12,7 @@ from waggle.agents.credentials import (
     CLIENT_HOMES,
     Login,
     LoginManager,
-    drop_location_overrides,
+    drop_config_dir_env_vars,
     merge_refreshed_tokens,
 )
 from waggle.worktree.agent_home import FILE_BYTES_MAX
@@ -57,7 +57,7 @@ def homes(tmp_path: Path) -> tuple[Path, list[Path], LoginManager]:
     runs = [tmp_path / "run-1", tmp_path / "run-2"]
     for run in runs:
         run.mkdir()
-        logins.attach_home("codex", str(run))
+        logins.copy_and_track_login("codex", str(run))
     return user, runs, logins
 
 
@@ -78,7 +78,7 @@ def test_refreshed_login_is_copied_everywhere(homes: tuple[Path, list[Path], Log
 def test_detached_run_is_no_longer_synced(homes: tuple[Path, list[Path], LoginManager]) -> None:
     user, runs, logins = homes
     write_json(runs[0], CODEX, make_codex_login(2))
-    logins.detach_home(str(runs[0]))
+    logins.sync_and_untrack_home(str(runs[0]))
     assert read_json(user) == make_codex_login(2)
     write_json(runs[0], CODEX, make_codex_login(3))
     assert logins.sync_logins() == 0
@@ -137,7 +137,7 @@ def test_links_in_a_run_are_not_followed(
     first.symlink_to(victim)
     second.unlink()
     os.link(victim, second)
-    logins.attach_home("codex", str(runs[0]))
+    logins.copy_and_track_login("codex", str(runs[0]))
     write_json(user, CODEX, make_codex_login(2))
     assert logins.sync_logins() == 0
     first.unlink()
@@ -162,7 +162,7 @@ def test_run_gets_only_the_clients_settings(tmp_path: Path) -> None:
     (user / ".claude/skills/wasps").symlink_to(shared)
     (shared / "again").symlink_to(shared.parent)
     logins = LoginManager(str(user))
-    logins.attach_home("claude", str(run))
+    logins.copy_and_track_login("claude", str(run))
     copied = {str(path.relative_to(run)) for path in run.rglob("*") if path.is_file()}
     assert copied == {
         ".claude/settings.json",
@@ -171,10 +171,12 @@ def test_run_gets_only_the_clients_settings(tmp_path: Path) -> None:
         ".claude/CLAUDE.md",
     }
     write_json(run, ".claude/settings.json", {"model": "the run's own"})
-    logins.attach_home("claude", str(run))  # resumed
+    logins.copy_and_track_login("claude", str(run))  # resumed
     assert read_json(run, ".claude/settings.json") == {"model": "the run's own"}
-    logins.attach_home(None, str(run))
-    logins.attach_home("claude", str(user))  # without a sandbox, the user's real home is used
+    logins.copy_and_track_login(None, str(run))
+    logins.copy_and_track_login(
+        "claude", str(user)
+    )  # without a sandbox, the user's real home is used
 
 
 @pytest.mark.parametrize("client", ["codex", "copilot", "cursor", "gemini", "opencode", "qwen"])
@@ -182,7 +184,7 @@ def test_run_gets_shared_agent_skills(tmp_path: Path, client: str) -> None:
     user, run = tmp_path / "user", tmp_path / "run"
     run.mkdir()
     write_json(user, ".agents/skills/bees/SKILL.md", "dance")
-    LoginManager(str(user)).attach_home(client, str(run))
+    LoginManager(str(user)).copy_and_track_login(client, str(run))
     assert read_json(run, ".agents/skills/bees/SKILL.md") == "dance"
 
 
@@ -232,9 +234,9 @@ def test_relocated_client_home_is_copied_into_a_run(
     write_json(moved, relocated_path, make_codex_login(1))
     environ = {variable: str(moved), "PATH": "/bin"}
     logins = LoginManager(str(user), environ)
-    logins.attach_home(client, str(run))
+    logins.copy_and_track_login(client, str(run))
     assert read_json(run, relative_path) == make_codex_login(1)
-    assert drop_location_overrides(environ) == {"PATH": "/bin"}, (
+    assert drop_config_dir_env_vars(environ) == {"PATH": "/bin"}, (
         "in a run it lies where clients usually have it"
     )
     if client == "codex":

@@ -9,7 +9,12 @@ import pytest
 from tests.conftest import git
 
 from waggle.agents.instruction_files import list_changed_instructions
-from waggle.agents.reviewer import DIFF_CHARS_MAX, choose_reviewer, format_diff, parse_decision
+from waggle.agents.reviewer import (
+    DIFF_CHARS_MAX,
+    choose_reviewer,
+    format_diff_tests_first,
+    parse_rejection_and_reason,
+)
 from waggle.git.locate import find_repository
 from waggle.worktree.diff import build_patch
 
@@ -71,7 +76,7 @@ def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: s
     ],
 )
 def test_only_a_clear_last_line_approves(message: str, decision: tuple[bool | None, str]) -> None:
-    assert parse_decision(message) == decision
+    assert parse_rejection_and_reason(message) == decision
 
 
 def test_truncated_diff_still_shows_edited_tests_and_small_files(tmp_path: Path) -> None:
@@ -79,7 +84,9 @@ def test_truncated_diff_still_shows_edited_tests_and_small_files(tmp_path: Path)
     filler = "filler line\n" * DIFF_CHARS_MAX
     changes = {"a.py": filler, "tests/a.txt": filler, "tests/test_z.py": "pass\n", "z.py": "bug\n"}
     commit = commit_files(tmp_path, {**changes, "want.out": "2\n"})
-    diff = format_diff(build_patch(find_repository(str(tmp_path), {}), base, commit), ["want.out"])
+    diff = format_diff_tests_first(
+        build_patch(find_repository(str(tmp_path), {}), base, commit), ["want.out"]
+    )
     shown = ("-assert works()", "b/want.out", "b/tests/a.txt", "b/a.py", "+bug")
     positions = [diff.index(text) for text in shown]
     assert positions == sorted(positions)

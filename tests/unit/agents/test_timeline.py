@@ -91,7 +91,7 @@ def test_killed_race_ends_at_its_last_event_and_can_resume() -> None:
     later = [make_event(900, "planned", 1), make_event(901, "started", 1)]
     resumed = build_timeline([*RACE[:7], *later], 950_000)
     assert resumed is not None
-    worked = [(item.begin_ms, item.end_ms) for item in resumed.lanes[0].work_phases]
+    worked = [(item.begin_ms, item.end_ms) for item in resumed.lanes[0].agent_running_phases]
     assert worked == [(5000, 10_000), (901_000, None)]
     assert build_timeline([], 1) is None
 

@@ -17,7 +17,7 @@ from waggle.agents.transcript_render import (
     RawPassage,
     TranscriptPart,
     parse_passages,
-    select_passages,
+    select_transcript_page,
 )
 
 RECORDED = Path(__file__).parent / "transcripts"
@@ -87,40 +87,44 @@ LONG: list[RawPassage] = [("prints", f"line {n} {'x' * 90}") for n in range(1, 2
 
 
 def test_long_transcript_shows_its_end_or_the_requested_part() -> None:
-    end = select_passages(LONG, 5000)
+    end = select_transcript_page(LONG, 5000)
     assert [passage.n for passage in end.passages] == list(range(1952, 2001))
     assert (end.before, end.after) == (1951, 0)
-    middle = select_passages(LONG, 5000, 100)
+    middle = select_transcript_page(LONG, 5000, 100)
     assert [passage.n for passage in middle.passages] == list(range(100, 150))
     assert (middle.before, middle.after) == (99, 1851)
-    assert [passage.n for passage in select_passages(LONG, 1, 2000).passages] == [2000], (
+    assert [passage.n for passage in select_transcript_page(LONG, 1, 2000).passages] == [2000], (
         "there is always one"
     )
-    assert [passage.n for passage in select_passages(LONG, 1).passages] == [2000]
-    assert select_passages(LONG, 5000, 2001) == TranscriptPart(passages=[], before=2000, after=0)
-    assert select_passages([], 5000).passages == []
+    assert [passage.n for passage in select_transcript_page(LONG, 1).passages] == [2000]
+    assert select_transcript_page(LONG, 5000, 2001) == TranscriptPart(
+        passages=[], before=2000, after=0
+    )
+    assert select_transcript_page([], 5000).passages == []
 
 
 def test_search_finds_matches_anywhere() -> None:
-    matches = select_passages(LONG, 10_000, find="LINE 77")
+    matches = select_transcript_page(LONG, 10_000, find="LINE 77")
     assert [passage.n for passage in matches.passages] == [77, *range(770, 780)]
     assert (matches.before, matches.after) == (0, 0)
-    matches = select_passages(LONG, 300, 100, find="line 77")
+    matches = select_transcript_page(LONG, 300, 100, find="line 77")
     assert ([passage.n for passage in matches.passages], matches.before, matches.after) == (
         [770, 771, 772],
         1,
         7,
     )
     rows = "\n".join(f"row {n}" for n in range(100))
-    (passage,) = select_passages([("gives", rows), ("says", "no")], 10_000, find="row 63").passages
+    (passage,) = select_transcript_page(
+        [("gives", rows), ("says", "no")], 10_000, find="row 63"
+    ).passages
     assert passage == Passage(1, "gives", "row 63", 99)
 
 
 def test_tool_output_is_truncated() -> None:
     rows = [f"row {n}" for n in range(40)]
-    (shown,) = select_passages([("gives", "\n".join(rows))], 10_000).passages
+    (shown,) = select_transcript_page([("gives", "\n".join(rows))], 10_000).passages
     assert shown == Passage(
         1, "gives", "\n".join(rows[:TOOL_OUTPUT_LINES_MAX]), 40 - TOOL_OUTPUT_LINES_MAX
     )
-    (untruncated,) = select_passages([("says", "\n".join(rows))], 10_000).passages
+    (untruncated,) = select_transcript_page([("says", "\n".join(rows))], 10_000).passages
     assert untruncated.more == 0

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.api.error_text import format_python_call, translate_errors
+from waggle.api.error_text import format_python_call, rewrite_errors_in_python_syntax
 from waggle.cli.click_app import parse_with_click
-from waggle.cli.fast_parser import parse_fast
+from waggle.cli.fast_parser import try_parse_without_click
 from waggle.cli.main import run_command_line
 from waggle.commands.operation import load_command
 from waggle.errors import WaggleError
@@ -25,7 +25,7 @@ def test_both_parsers_accept_both_names(
     command: str, flags: tuple[str, str], value: tuple[str, ...], field: str, expected: object
 ) -> None:
     for flag in flags:
-        parsed = parse_fast([command, flag, *value])
+        parsed = try_parse_without_click([command, flag, *value])
         assert parsed is not None
         assert parsed.values[field] == expected
         assert parse_with_click([command, flag, *value]) == parsed
@@ -33,7 +33,7 @@ def test_both_parsers_accept_both_names(
 
 def test_repeated_option_can_mix_names() -> None:
     argv = ["race", "--exam", "a", "--hidden-test", "b", "--exam", "c"]
-    parsed = parse_fast(argv)
+    parsed = try_parse_without_click(argv)
     assert parsed is not None
     assert parsed.values["exam"] == ("a", "b", "c")
     assert parse_with_click(argv) == parsed
@@ -47,7 +47,10 @@ def test_help_shows_the_preferred_name_first(capsys: pytest.CaptureFixture[str])
 
 
 def test_hints_for_python_callers_name_the_keyword() -> None:
-    with pytest.raises(WaggleError) as caught, translate_errors(load_command("race")):
+    with (
+        pytest.raises(WaggleError) as caught,
+        rewrite_errors_in_python_syntax(load_command("race")),
+    ):
         raise WaggleError("usage", "add --hidden-test-dir DIR", "Use --no-sandbox or --no-box.")
     assert caught.value.message == "add exam_files=DIR"
     assert caught.value.next_step == "Use no_box=True or no_box=True."

@@ -8,7 +8,7 @@ import pytest
 from click.shell_completion import ShellComplete
 
 from waggle.cli import click_app
-from waggle.cli.help_topics import GROUP_SUMMARIES, TOPIC_NAMES, TOPICS, get_summary
+from waggle.cli.help_topics import GROUP_SUMMARIES, TOPIC_NAMES, TOPICS, get_command_summary
 from waggle.cli.main import run_command_line
 from waggle.commands.operation import COMMAND_NAMES, load_command
 from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
@@ -71,7 +71,7 @@ def test_exit_codes_topic_lists_every_status(capsys: Capture) -> None:
 def test_all_ways_to_ask_for_help_agree(name: str, capsys: Capture) -> None:
     shown = get_output(capsys, *name.split(), "--help")
     assert shown.startswith(f"Usage: waggle {name} ")
-    assert f"\n\n  {get_summary(name)}.\n\n" in shown, "the summary fits on one line"
+    assert f"\n\n  {get_command_summary(name)}.\n\n" in shown, "the summary fits on one line"
     assert get_output(capsys, *name.split(), "-h") == shown
     if name not in TOPICS:
         assert get_output(capsys, "help", *name.split()) == shown
@@ -79,7 +79,7 @@ def test_all_ways_to_ask_for_help_agree(name: str, capsys: Capture) -> None:
 
 def test_command_help_has_details_and_arguments(capsys: Capture) -> None:
     shown = " ".join(get_output(capsys, "help", "vote").split())
-    assert load_command("vote").paragraphs[1] in shown
+    assert load_command("vote").help_paragraphs[1] in shown
     assert "Arguments: CANDIDATE " in shown
 
 

@@ -16,7 +16,7 @@ from tests.support.race.workspace import Workspace
 from waggle import system
 from waggle.cli import click_app
 from waggle.cli.click_app import CommandGroup
-from waggle.cli.fast_parser import parse_fast
+from waggle.cli.fast_parser import try_parse_without_click
 from waggle.cli.main import main
 from waggle.commands import parameters
 from waggle.commands.context import Context
@@ -96,7 +96,7 @@ def test_example_is_accepted_by_click(name: str) -> None:
 
 @pytest.mark.parametrize("name", COMMAND_NAMES)
 def test_example_is_accepted_by_fast_parser(name: str) -> None:
-    line = parse_fast(shlex.split(load_command(name).example)[1:])
+    line = try_parse_without_click(shlex.split(load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
@@ -114,7 +114,7 @@ def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
         [flag for parameter in parameters.list_parameters(operation) for flag in parameter.flags]
     )
     argv = data.draw(st.lists(TEXTS | flags, max_size=6))
-    line = parse_fast([*operation.name.split(), *argv])
+    line = try_parse_without_click([*operation.name.split(), *argv])
     if line is None or line.operation is not operation:
         return  # left to click, or `members trust`
     context = click_app.build_click_command(operation).make_context(operation.name, list(argv))

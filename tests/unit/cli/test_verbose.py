@@ -11,7 +11,7 @@ from tests.support.race.workspace import Workspace
 
 from waggle.cli.main import run_command_line
 from waggle.cli.verbose import ARGUMENT_CHARS_MAX, enable_debug_log, format_command
-from waggle.utils.debug import is_debug_enabled, log_debug, log_state, set_debug_logger
+from waggle.utils.debug import is_debug_enabled, log_debug, log_state_if_changed, set_debug_logger
 
 SECRET = "-".join(["made", "up", "value"])  # noqa: FLY002 - a literal would trip secret scanners
 
@@ -111,6 +111,6 @@ def test_secret_values_of_the_environment_are_redacted(
 def test_unchanged_state_is_logged_once(capsys: pytest.CaptureFixture[str]) -> None:
     enable_debug_log()
     for state in ("waits", "waits", "is ready", "waits"):
-        log_state("scheduler", "task 1", state)
+        log_state_if_changed("scheduler", "task 1", state)
     messages = [line.partition(": ")[2] for line in capsys.readouterr().err.splitlines()]
     assert messages == ["task 1 waits", "task 1 is ready", "task 1 waits"]

@@ -41,7 +41,7 @@ def build_candidate(
 
 def run_stats(space: LocalSpace) -> Stats:
     context = Context(cwd=space.repository.work_tree or "", environ={}, runtime=space.runtime)
-    context.borrow_space(space)
+    context.use_already_open_space(space)
     return stats(context)
 
 

@@ -48,7 +48,7 @@ def test_is_commit_is_true_only_for_commits(
                               data="\n".join(object_ids.values()).encode())  # fmt: skip
         space.objects.git.run("prune-packed", "-q")
     assert [name for name, oid in object_ids.items() if space.objects.is_commit(oid)] == ["commit"]
-    assert all(space.objects.is_readable(oid) for oid in object_ids.values()), "tags, too"
+    assert all(space.objects.is_object_readable(oid) for oid in object_ids.values()), "tags, too"
     with pytest.raises(MissingObjectError):
         space.objects.is_commit("0" * 40)
 

@@ -64,7 +64,7 @@ def test_oversized_and_missing_objects_raise(repo: Repo) -> None:
     with pytest.raises(TooLargeError):
         repo.read_object(oid, 99)
     for missing in ("0" * 40, "", "../config"):
-        assert not repo.is_readable(missing)
+        assert not repo.is_object_readable(missing)
         with pytest.raises(MissingObjectError):
             repo.read_object(missing)
 
@@ -107,7 +107,7 @@ def test_ref_prefixes_match_whole_components(repo: Repo) -> None:
     assert len(repo.refs.list_refs("refs/waggle", "refs/waggle-held/")) == 3
     repo.refs.set_ref("refs/waggle-held,main,y", oid)
     for _ in range(2):
-        for listed in (repo.refs.list_refs, repo.refs.list_rare_refs):
+        for listed in (repo.refs.list_refs, repo.refs.list_refs_likely_absent):
             assert listed("refs/waggle-held,main,*") == {"refs/waggle-held,main,y": oid}
             assert listed("refs/waggle-held,other,*", "refs/waggle-fork/") == {}
         if isinstance(repo, Objects):
@@ -163,10 +163,10 @@ def test_pinned_commits_survive_gc_until_unpinned(repo: Repo) -> None:
     repo.pin_commits([pinned])
     assert not repo.is_gc_running()
     repo = run_gc(repo)
-    assert not repo.is_readable(lost)
+    assert not repo.is_object_readable(lost)
     assert repo.read_file(pinned, "notes/a.txt") == b"kept"
     repo.unpin_commits([pinned])
-    assert not run_gc(repo).is_readable(pinned)
+    assert not run_gc(repo).is_object_readable(pinned)
 
 
 def test_incomplete_commit_cannot_be_pinned(repo: Repo) -> None:

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from waggle.log.chain import (
     NESTING_MAX,
     Head,
-    count_due_links,
     count_ids_before_fork,
+    count_links_before_future,
     make_initial_head,
-    validate_lines,
+    parse_lines_until_invalid,
 )
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.utils.clock import DRIFT_MS_MAX, ENTRY_BYTES_MAX, is_in_future, make_timestamp
@@ -29,7 +29,7 @@ def make_line(at: int, **fields: object) -> bytes:
 
 def test_valid_lines_are_linked_by_chain_hash() -> None:
     lines = [make_line(at) for at in (1, 2, 9)]
-    links, refusal = validate_lines(HEAD, lines)
+    links, refusal = parse_lines_until_invalid(HEAD, lines)
     assert refusal is None
     assert [(link.seq, link.line) for link in links] == list(enumerate(lines, start=1))
     assert [link.id for link in links][1] == compute_next_hash(links[0].id, lines[1])
@@ -38,15 +38,15 @@ def test_valid_lines_are_linked_by_chain_hash() -> None:
 @given(st.lists(st.integers(1, 2**40), unique=True, min_size=1, max_size=12), st.integers(0, 12))
 def test_validating_in_parts_equals_validating_whole(clocks: list[int], cut: int) -> None:
     lines = [make_line(at) for at in sorted(clocks)]
-    all_links, _ = validate_lines(HEAD, lines)
-    first, _ = validate_lines(HEAD, lines[:cut])
+    all_links, _ = parse_lines_until_invalid(HEAD, lines)
+    first, _ = parse_lines_until_invalid(HEAD, lines[:cut])
     head = Head(first[-1].seq, first[-1].id, first[-1].envelope.at) if first else HEAD
-    assert first + validate_lines(head, lines[cut:])[0] == all_links
+    assert first + parse_lines_until_invalid(head, lines[cut:])[0] == all_links
 
 
 @given(st.lists(st.integers(1, 8), min_size=1, max_size=8))
 def test_non_increasing_timestamp_ends_log(clocks: list[int]) -> None:
-    links, refusal = validate_lines(HEAD, [make_line(at) for at in clocks])
+    links, refusal = parse_lines_until_invalid(HEAD, [make_line(at) for at in clocks])
     rising = 1
     while rising < len(clocks) and clocks[rising] > clocks[rising - 1]:
         rising += 1
@@ -84,7 +84,9 @@ INVALID_LINES = {
 
 @pytest.mark.parametrize("case", INVALID_LINES)
 def test_invalid_line_and_all_later_lines_are_refused(case: str) -> None:
-    links, refusal = validate_lines(HEAD, [make_line(1), INVALID_LINES[case], make_line(9)])
+    links, refusal = parse_lines_until_invalid(
+        HEAD, [make_line(1), INVALID_LINES[case], make_line(9)]
+    )
     assert len(links) == 1
     assert refusal is not None
     assert refusal.seq == 2
@@ -100,7 +102,9 @@ def test_nesting_limit_does_not_depend_on_stack_depth() -> None:
 
     def is_valid_at_depth(depth: int, raw: bytes) -> bool:
         return (
-            is_valid_at_depth(depth - 1, raw) if depth else validate_lines(HEAD, [raw])[1] is None
+            is_valid_at_depth(depth - 1, raw)
+            if depth
+            else parse_lines_until_invalid(HEAD, [raw])[1] is None
         )
 
     for depth in (0, sys.getrecursionlimit() // 2):
@@ -109,7 +113,7 @@ def test_nesting_limit_does_not_depend_on_stack_depth() -> None:
 
 
 def test_brackets_in_strings_are_not_nesting() -> None:
-    assert validate_lines(HEAD, [make_line(1, z='[{"\\' * 500)])[1] is None
+    assert parse_lines_until_invalid(HEAD, [make_line(1, z='[{"\\' * 500)])[1] is None
 
 
 CLOCKS = st.lists(st.integers(1, 100), unique=True, max_size=20).map(sorted)
@@ -117,7 +121,7 @@ CLOCKS = st.lists(st.integers(1, 100), unique=True, max_size=20).map(sorted)
 
 @given(CLOCKS, st.integers(0, 110))
 def test_count_due_links_matches_naive_loop(minutes: list[int], now: int) -> None:
-    links, _ = validate_lines(
+    links, _ = parse_lines_until_invalid(
         HEAD, [make_line(make_timestamp(minute * 60_000)) for minute in minutes]
     )
     wall = now * 60_000 - DRIFT_MS_MAX
@@ -126,7 +130,7 @@ def test_count_due_links_matches_naive_loop(minutes: list[int], now: int) -> Non
         if is_in_future(link.envelope.at, wall):
             break
         expected += 1
-    assert count_due_links(links, wall) == expected
+    assert count_links_before_future(links, wall) == expected
 
 
 def find_fork_naively(chains: list[list[str]]) -> int:

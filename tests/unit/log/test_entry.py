@@ -17,7 +17,7 @@ from waggle.log.entry import (
     decode_envelope,
     format_writer,
     get_body_fields,
-    resolve_references,
+    map_references_to_original_ids,
     validate_body,
 )
 from waggle.log.line import encode_body, prepend_timestamp
@@ -113,19 +113,19 @@ def test_agent_fields_omit_unset_values() -> None:
 
 
 def test_references_resolve_to_original_ids() -> None:
-    assert resolve_references(Vote(candidate=NEW, score=1), {NEW: OLD}) == Vote(
+    assert map_references_to_original_ids(Vote(candidate=NEW, score=1), {NEW: OLD}) == Vote(
         candidate=OLD, score=1
     )
     untouched = Vote(candidate=OTHER, score=1)
-    assert resolve_references(untouched, {NEW: OLD}) is untouched
+    assert map_references_to_original_ids(untouched, {NEW: OLD}) is untouched
 
 
 def test_every_reference_in_a_tuple_is_resolved() -> None:
-    assert resolve_references(Several(names=(OTHER, NEW)), {NEW: OLD}) == Several(
+    assert map_references_to_original_ids(Several(names=(OTHER, NEW)), {NEW: OLD}) == Several(
         names=(OTHER, OLD)
     )
     for untouched in (Several(names=(OTHER,)), Several()):
-        assert resolve_references(untouched, {NEW: OLD}) is untouched
+        assert map_references_to_original_ids(untouched, {NEW: OLD}) is untouched
 
 
 HERE, THERE = "aa" * 16, "8c1d22aa" * 4

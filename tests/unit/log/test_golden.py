@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.log.chain import Refusal, make_initial_head, validate_lines
+from waggle.log.chain import Refusal, make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import Agent, Body, build_decoders, get_body_fields
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.segment import (
@@ -27,7 +27,7 @@ from waggle.log.segment import (
     split_entry_lines,
     validate_segment,
 )
-from waggle.log.sshsig import format_public_key, sign_message, verify_message
+from waggle.log.sshsig import format_public_key, sign_message, verify_and_get_public_key
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.votes import Vote
@@ -101,7 +101,7 @@ def encode_segment() -> tuple[bytes, str]:
     """Encode the segment with the current code and return its commit and signature."""
     blob = b"".join(item + b"\n" for item in encode_lines())
     row = b"100644 %b\0%b" % (ENTRIES_FILE.encode(), bytes.fromhex(compute_git_id(b"blob", blob)))
-    links, _ = validate_lines(make_initial_head(SPACE, REPLICA), encode_lines())
+    links, _ = parse_lines_until_invalid(make_initial_head(SPACE, REPLICA), encode_lines())
     statement = SegmentStatement(space=SPACE, replica=REPLICA, first=1, last=5, hash=links[-1].id)
     unsigned = encode_commit(
         tree=compute_git_id(b"tree", row),
@@ -116,7 +116,7 @@ def encode_segment() -> tuple[bytes, str]:
 def build_golden_files() -> dict[str, bytes]:
     """Return the golden files as the current code writes them."""
     commit, signature = encode_segment()
-    links, _ = validate_lines(make_initial_head(SPACE, REPLICA), encode_lines())
+    links, _ = parse_lines_until_invalid(make_initial_head(SPACE, REPLICA), encode_lines())
     ids = [compute_genesis_hash(SPACE, REPLICA), *(link.id for link in links)]
     return {
         "entries.jsonl": b"".join(item + b"\n" for item in encode_lines()),
@@ -158,7 +158,7 @@ def test_version_1_signature_verifies() -> None:
     commit = (GOLDEN / "frame.commit").read_bytes()
     folded = b"\ngpgsig " + signature.strip().replace("\n", "\n ").encode()
     assert commit.count(folded) == 1
-    assert verify_message(signature, commit.replace(folded, b"")) == PUBLIC
+    assert verify_and_get_public_key(signature, commit.replace(folded, b"")) == PUBLIC
 
 
 def test_allowed_signers_names_replica_of_its_key() -> None:

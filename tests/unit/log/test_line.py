@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.errors import WaggleError
-from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.chain import make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import encode_canonical as encode_with_msgspec
 from waggle.log.line import (
     encode_body,
@@ -19,7 +19,7 @@ from waggle.log.line import (
     prepend_timestamp,
     to_line_key,
     validate_caller_key,
-    validate_key,
+    validate_idempotency_key,
     validate_name,
 )
 from waggle.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
@@ -46,7 +46,7 @@ def test_line_is_canonical_and_round_trips(at: int, fields: dict[str, object]) -
 
 @given(st.integers(1, 2**62), st.dictionaries(NAMES, VALUES, max_size=5))
 def test_encoded_lines_pass_validation(at: int, fields: dict[str, object]) -> None:
-    links, refusal = validate_lines(
+    links, refusal = parse_lines_until_invalid(
         make_initial_head("main", "ab" * 16),
         [prepend_timestamp(at, encode_body("new.kind", BY, fields))],
     )
@@ -113,11 +113,11 @@ def test_unsafe_names_are_rejected(name: str) -> None:
 
 
 def test_keys_must_be_printable_and_bounded() -> None:
-    assert validate_key(None) is None
-    assert validate_key("x" * KEY_CHARS_MAX) == "x" * KEY_CHARS_MAX
+    assert validate_idempotency_key(None) is None
+    assert validate_idempotency_key("x" * KEY_CHARS_MAX) == "x" * KEY_CHARS_MAX
     for key in ("", "a\n", "x" * (KEY_CHARS_MAX + 1)):
         with pytest.raises(WaggleError) as caught:
-            validate_key(key)
+            validate_idempotency_key(key)
         assert caught.value.code == "invalid"
 
 

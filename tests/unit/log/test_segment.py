@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.log.chain import Refusal, make_initial_head, validate_lines
+from waggle.log.chain import Refusal, make_initial_head, parse_lines_until_invalid
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.segment import (
     SegmentStatement,
@@ -25,7 +25,11 @@ REPLICA = "ab" * 16
 HEAD = make_initial_head("main", REPLICA)
 LINES = [prepend_timestamp(at, encode_body("x.y", {"name": "a"}, {})) for at in (1, 2, 3)]
 VALID_STATEMENT = SegmentStatement(
-    space="main", replica=REPLICA, first=1, last=3, hash=validate_lines(HEAD, LINES)[0][-1].id
+    space="main",
+    replica=REPLICA,
+    first=1,
+    last=3,
+    hash=parse_lines_until_invalid(HEAD, LINES)[0][-1].id,
 )
 
 

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.log.sshsig import sign_message, verify_message
+from waggle.log.sshsig import sign_message, verify_and_get_public_key
 
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))
 PUBLIC = KEY.public_key().public_bytes_raw()
@@ -28,7 +28,7 @@ def encode_armor(blob: bytes, width: int = 70) -> str:
 
 @given(st.binary(max_size=200))
 def test_verification_returns_signing_key(message: bytes) -> None:
-    assert verify_message(sign_message(KEY, message), message) == PUBLIC
+    assert verify_and_get_public_key(sign_message(KEY, message), message) == PUBLIC
 
 
 def test_signing_is_deterministic() -> None:
@@ -40,13 +40,13 @@ def test_changing_any_byte_invalidates_signature(offset: int, mask: int) -> None
     blob = bytearray(decode_armor(SIGNED))
     blob[offset] ^= mask
     with pytest.raises(ValueError, match=r"signature|key"):
-        verify_message(encode_armor(bytes(blob)), b"message")
+        verify_and_get_public_key(encode_armor(bytes(blob)), b"message")
 
 
 @given(st.integers(0, len(decode_armor(SIGNED)) - 1))
 def test_truncated_signature_is_rejected(length: int) -> None:
     with pytest.raises(ValueError, match=r"signature|key"):
-        verify_message(encode_armor(decode_armor(SIGNED)[:length]), b"message")
+        verify_and_get_public_key(encode_armor(decode_armor(SIGNED)[:length]), b"message")
 
 
 @pytest.mark.parametrize(
@@ -64,10 +64,10 @@ def test_truncated_signature_is_rejected(length: int) -> None:
 )
 def test_non_canonical_armor_is_rejected(armored: str) -> None:
     with pytest.raises(ValueError, match=r"signature|ASCII"):
-        verify_message(armored, b"message")
+        verify_and_get_public_key(armored, b"message")
 
 
 def test_signature_is_bound_to_message_and_namespace() -> None:
     for message, namespace in ((b"other", "git"), (b"message", "waggle-ruling")):
         with pytest.raises(ValueError, match="signature"):
-            verify_message(SIGNED, message, namespace)
+            verify_and_get_public_key(SIGNED, message, namespace)

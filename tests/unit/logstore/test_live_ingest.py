@@ -71,10 +71,10 @@ def test_ingested_lines_are_visible_to_another_reader(
     writer, other = LiveWriter(1).append_lines(5), open_reader(space)
     assert (other.get_heads(), read_buffered_lines(other, writer)) == ({}, [])
     assert ingester.ingest_message(writer.make_message(1, 3)).count == 3
-    before = other.get_version(), ingester.get_version()
+    before = other.get_change_token(), ingester.get_change_token()
     assert ingester.ingest_message(writer.make_message(4, 5)).status == "appended"
-    assert other.get_version() != before[0]
-    assert ingester.get_version() != before[1], "the daemon reads through its own connection"
+    assert other.get_change_token() != before[0]
+    assert ingester.get_change_token() != before[1], "the daemon reads through its own connection"
     assert read_buffered_lines(other, writer) == writer.lines
     assert read_buffered_lines(other, writer, 3) == writer.lines[3:]
     end = other.get_heads()[writer.replica]
@@ -84,7 +84,7 @@ def test_ingested_lines_are_visible_to_another_reader(
 
 def test_buffer_is_empty_if_no_daemon_ever_ran(space: LocalSpace) -> None:
     other = open_reader(space)
-    assert (other.get_heads(), other.get_version()) == ({}, (0, 0))
+    assert (other.get_heads(), other.get_change_token()) == ({}, (0, 0))
     assert read_buffered_lines(other, LiveWriter(1)) == []
     assert other.get_signed_lines("ab" * 16, 0) is None
     assert not os.path.exists(os.path.dirname(other.path))
@@ -139,7 +139,7 @@ def test_other_lines_under_signed_head_are_refused_without_fork_proof(
     outcome = ingester.ingest_message(mangled)
     assert (outcome.status, outcome.request_after) == ("refused", 0)
     assert ingester.ingest_message(writer.make_message(3, 4)).status == "appended"
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
 
 
 @pytest.mark.parametrize(
@@ -171,7 +171,7 @@ def test_buffered_lines_can_be_relayed_under_original_signature(
     ) == writer.make_message(1, 2)
     assert ingester.get_signed_lines(writer.replica, 9) is None
     writer.commit_through(world, space, 4)
-    ingester.trim_buffer(writer.replica)
+    ingester.drop_lines_already_in_git(writer.replica)
     assert ingester.get_signed_lines(writer.replica, 2) is None
     relayed = ingester.get_signed_lines(writer.replica, 4)
     assert relayed == writer.make_message(5, 9)
@@ -187,7 +187,7 @@ def test_lines_delivered_by_git_are_dropped(
     writer, other = LiveWriter(1).append_lines(8), open_reader(space)
     ingester.ingest_message(writer.make_message(1, 6))
     writer.commit_through(world, space, 4)
-    assert ingester.trim_buffer(writer.replica) is None
+    assert ingester.drop_lines_already_in_git(writer.replica) is None
     assert read_buffered_lines(other, writer, 4) == writer.lines[4:6]
     assert read_buffered_lines(other, writer, 2) == [], "it begins where git ends"
     writer.commit_through(world, space, 8)
@@ -210,7 +210,7 @@ def test_entry_is_found_when_git_delivers_it_during_check(
 
         def has_entry(self, replica: str, head: Head) -> bool:
             writer.commit_through(world, space, 6)
-            assert ingester.trim_buffer(replica) is None
+            assert ingester.drop_lines_already_in_git(replica) is None
             return super().has_entry(replica, head)
 
     live_buffer = RacingBuffer(space.store_dir, "main")
@@ -232,7 +232,7 @@ def test_no_entry_is_missed_when_git_delivers_it_during_read(
     log_reader = LogReader("main", space.journal, open_reader(space), lambda: space.objects)
     ((oid, _),) = log_reader.get_log_ends()[writer.replica]
     writer.commit_through(world, space, 5)
-    ingester.trim_buffer(writer.replica)
+    ingester.drop_lines_already_in_git(writer.replica)
     batches = log_reader.read_batches(
         writer.replica, oid, log_reader.get_initial_head(writer.replica)
     )
@@ -251,7 +251,7 @@ def test_log_end_is_found_when_git_delivers_it_during_lookup(
 
         def get_heads(self) -> dict[str, Head]:
             writer.commit_through(world, space, 6)
-            assert ingester.trim_buffer(writer.replica) is None
+            assert ingester.drop_lines_already_in_git(writer.replica) is None
             return super().get_heads()
 
     live_buffer = RacingBuffer(space.store_dir, "main")
@@ -302,7 +302,9 @@ def assert_fork_proven(
     proof = fork_proofs.load_proof(space.journal, log)
     assert proof is not None
     fork_proofs.verify_proof(log, proof)
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {writer.replica: proof.seq}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {
+        writer.replica: proof.seq
+    }
     assert writer.replica not in node.get_heads()
     assert node.ingest_message(writer.make_message(1, 1)).status == "forked"
     return proof
@@ -362,7 +364,7 @@ def test_git_contradicting_buffer_proves_fork(
     ingester.ingest_message(writer.make_message(1, 6))
     other = writer.fork(4, 5)
     other.commit_through(world, space, 9)
-    outcome = ingester.trim_buffer(writer.replica)
+    outcome = ingester.drop_lines_already_in_git(writer.replica)
     assert outcome is not None
     assert outcome.status == "forked"
     assert assert_fork_proven(space, ingester, writer).sides[1].frame == other.segments[0][1]
@@ -408,7 +410,7 @@ def test_log_forked_in_git_is_not_ingested(
     writer.commit_through(world, space, 4)
     other.commit_through(world, space, 5)
     assert ingester.ingest_message(writer.make_message(6, 6)).status == "forked"
-    outcome = ingester.trim_buffer(writer.replica)
+    outcome = ingester.drop_lines_already_in_git(writer.replica)
     assert outcome is not None
     assert (outcome.status, ingester.get_heads()) == ("forked", {})
 
@@ -427,7 +429,7 @@ def test_journal_without_proof_table_works(space: LocalSpace) -> None:
     names = "SELECT name FROM sqlite_master WHERE name='proof'"
     assert space.journal.db.execute(names).fetchone() is None
     assert fork_proofs.load_proof(space.journal, ("main", "ab" * 16)) is None
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
 
 
 def test_proofs_for_unknown_logs_do_not_evict_others(
@@ -439,7 +441,7 @@ def test_proofs_for_unknown_logs_do_not_evict_others(
     for writer in (member, *(LiveWriter(seed).append_lines(3) for seed in range(2, 9))):
         ingester.ingest_message(writer.make_message(1, 3))
         assert ingester.ingest_message(writer.fork(1, 1).make_message(2, 2)).status == "forked"
-    proven = fork_proofs.list_proven_forks(space.journal, "main")
+    proven = fork_proofs.get_fork_seqs_by_replica(space.journal, "main")
     assert len(proven) == 3
     assert {member.replica, writer.replica} <= proven.keys()
 
@@ -536,7 +538,7 @@ def test_number_of_unknown_logs_is_limited(
     assert {row[0] for row in execute_sql(ingester, "SELECT replica FROM run")} == {
         writer.replica for writer in writers[-4:]
     }
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
 
 
 def test_number_of_pending_heads_is_limited(ingester: LiveIngester) -> None:
@@ -575,7 +577,7 @@ def test_deleted_file_is_recreated_and_found_by_readers(
     ingester.ingest_message(writer.make_message(1, 3))
     assert read_buffered_lines(other, writer) == writer.lines
     shutil.rmtree(os.path.dirname(ingester.path))
-    assert (other.get_version(), read_buffered_lines(other, writer)) == ((0, 0), [])
+    assert (other.get_change_token(), read_buffered_lines(other, writer)) == ((0, 0), [])
     assert ingester.ingest_message(writer.make_message(1, 1)).status == "appended"
     assert read_buffered_lines(other, writer) == writer.lines[:1]
     other.close()
@@ -600,10 +602,10 @@ def test_corrupt_buffered_line_is_not_read_and_proves_no_fork(
     execute_sql(ingester, "UPDATE line SET id=hex(randomblob(32)), line=x'7b7d' WHERE seq=4")
     assert read_buffered_lines(ingester, writer) == writer.lines[:3]
     writer.commit_through(world, space, 4)
-    outcome = ingester.trim_buffer(writer.replica)
+    outcome = ingester.drop_lines_already_in_git(writer.replica)
     assert outcome is not None
     assert (outcome.status, ingester.get_heads()) == ("refused", {})
-    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.get_fork_seqs_by_replica(space.journal, "main") == {}
     assert ingester.ingest_message(writer.make_message(5, 6)).status == "appended"
 
 

@@ -17,7 +17,7 @@ from tests.support.mcp.pipe_client import PipeClient
 from tests.support.race.workspace import WAIT_TIMEOUT_S, Workspace
 
 from waggle.mcp.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session
-from waggle.mcp.stdio import is_plain_invocation
+from waggle.mcp.stdio import will_arguments_start_server
 
 CLIENT = {"name": "c", "version": "1"}
 ENVELOPE = {
@@ -204,8 +204,8 @@ def test_client_name_is_used_for_the_whole_session(
 
 def test_only_plain_invocation_starts_the_server_early() -> None:
     assert sys.stdin is not None
-    assert is_plain_invocation([])
-    assert is_plain_invocation(["--as", "ann"])
-    assert not is_plain_invocation(["--help"])
-    assert not is_plain_invocation(["--as"])
-    assert not is_plain_invocation(["--as", "ann", "--nonsense", "x"])
+    assert will_arguments_start_server([])
+    assert will_arguments_start_server(["--as", "ann"])
+    assert not will_arguments_start_server(["--help"])
+    assert not will_arguments_start_server(["--as"])
+    assert not will_arguments_start_server(["--as", "ann", "--nonsense", "x"])

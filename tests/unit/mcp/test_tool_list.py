@@ -15,7 +15,7 @@ from waggle.commands.registry import LONG
 from waggle.mcp.dispatch import (
     build_input_schema,
     build_output_schema,
-    describe_tool,
+    build_tool_definition,
     to_ecma_pattern,
 )
 from waggle.mcp.protocol import load_schema_cache
@@ -69,7 +69,7 @@ def test_every_tool_and_argument_is_described(tool: Tool) -> None:
 def test_writes_take_key_and_as_and_reads_are_marked_read_only(tool: Tool) -> None:
     operation = load_command(tool.operation)
     write = operation.writes
-    sent = describe_tool(tool)
+    sent = build_tool_definition(tool)
     assert ("key" in sent["inputSchema"]["properties"]) == write
     assert ("as" in sent["inputSchema"]["properties"]) == (write or operation.personal)
     assert sent["annotations"] == ({"destructiveHint": False} if write else {"readOnlyHint": True})

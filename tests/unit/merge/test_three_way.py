@@ -207,7 +207,7 @@ def test_a_chain_of_candidates_merges_as_with_git_merge(world: World, seed: int)
     files = editor.create_files()
     history = [(oracle.commit(files), files)]
     merge_cache, onto = MergeCache(oracle.repository), history[0][0]
-    tree, steps, expected = merge_cache.open_tree(onto), list[NewCommit](), list[str]()
+    tree, steps, expected = merge_cache.create_memory_tree(onto), list[NewCommit](), list[str]()
     for number in range(CANDIDATES):
         (base, base_files), tip = rng.choice(history[-4:]), history[-1][0]
         candidate = oracle.commit(editor.edit_files(base_files), base)
@@ -215,7 +215,7 @@ def test_a_chain_of_candidates_merges_as_with_git_merge(world: World, seed: int)
         result = tree.merge(base, candidate)
         assert isinstance(result, MergeConflict) == (kind == "conflict"), (number, kind, result)
         # The result is the same if the tree is a commit, as when the target has moved.
-        direct = merge_cache.open_tree(tip).merge(base, candidate)
+        direct = merge_cache.create_memory_tree(tip).merge(base, candidate)
         if isinstance(result, MergeConflict):
             assert direct == result
             continue
@@ -262,7 +262,7 @@ def test_insertions_at_the_same_place_are_kept_whole(world: World, name: str) ->
 def test_each_of_several_insertions_can_be_reverted(world: World, reverted: int) -> None:
     repo, insertions = BareRepo(world), [f"insert {name}\ncommit\n" for name in "abc"]
     start, *commits = repo.commits({"a": f"open\n{text}"} for text in ("", *insertions))
-    tree = repo.merge_cache.open_tree(start)
+    tree = repo.merge_cache.create_memory_tree(start)
     for commit in commits:
         tree.merge(start, commit)
     assert tree.copy().merge(commits[reverted], start) == MergeConflict(("a",))

@@ -53,7 +53,7 @@ class BareRepo:
     def merge_versions(self, *versions: Files) -> Files | tuple[str, ...]:
         """Merge each later version's changes into the first. Return the files or conflicts."""
         base, *others = self.commits(versions)
-        tree, steps = self.merge_cache.open_tree(base), list[NewCommit]()
+        tree, steps = self.merge_cache.create_memory_tree(base), list[NewCommit]()
         for other in others:
             changes = tree.merge(base, other)
             if isinstance(changes, MergeConflict):
@@ -206,7 +206,7 @@ def test_independent_changes_give_the_same_tree_in_any_order(repo: BareRepo) -> 
     repo.merge_cache.prefetch_diffs((start, item) for item in commits)
     trees = set[str]()
     for order in permutations(commits):
-        tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+        tree, steps = repo.merge_cache.create_memory_tree(start), list[NewCommit]()
         for item in order:
             changes = tree.merge(start, item)
             assert isinstance(changes, tuple)
@@ -218,7 +218,7 @@ def test_independent_changes_give_the_same_tree_in_any_order(repo: BareRepo) -> 
 def test_change_is_merged_once_and_can_be_reverted(repo: BareRepo) -> None:
     base, versions = generate_versions(random.Random(2), 5)
     start, *commits = repo.commits([base, *versions])
-    tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+    tree, steps = repo.merge_cache.create_memory_tree(start), list[NewCommit]()
     for item in commits:
         before, difference = tree.copy(), repo.merge_cache.get_diff(start, item)
         assert difference is not None
@@ -236,14 +236,14 @@ def test_change_is_merged_once_and_can_be_reverted(repo: BareRepo) -> None:
             assert back.file == (was.file if was else difference.files[back.path][0])
     *_, last = write_commits(repo.repository, start, steps)
     # A tree that got all the changes another way, such as by a squash merge, has them.
-    again = repo.merge_cache.open_tree(last.commit)
+    again = repo.merge_cache.create_memory_tree(last.commit)
     assert [again.merge(start, item) for item in commits] == [()] * len(commits)
 
 
 def test_conflict_leaves_the_tree_unchanged(repo: BareRepo) -> None:
     start, item = repo.commit({"a": "1\n"}), repo.commit({"a": "2\n"})
     other = repo.commit({"a": "3\n", "b": "1\n"})
-    tree = repo.merge_cache.open_tree(start)
+    tree = repo.merge_cache.create_memory_tree(start)
     tree.merge(start, item)
     assert tree.merge(start, other) == MergeConflict(("a",))
     assert [*tree.files] == ["a"]
@@ -260,7 +260,7 @@ def test_oversized_change_conflicts_and_missing_object_raises(repo: BareRepo) ->
     )
     fine = repo.commit({"a": "2\n"})
     repo.merge_cache.prefetch_diffs([(start, nested), (start, fine), (start, "1" * 40)])
-    assert repo.merge_cache.open_tree(start).merge(start, nested) == MergeConflict((".",))
+    assert repo.merge_cache.create_memory_tree(start).merge(start, nested) == MergeConflict((".",))
     assert repo.merge_cache.get_changed_paths(start, fine) == {"a"}
     with pytest.raises(MissingObjectError):
         repo.merge_cache.get_changed_paths(start, "1" * 40)
@@ -282,7 +282,7 @@ def test_commits_ignore_git_settings_and_survive_gc(world: World) -> None:
         start, *commits = repo.commits([base, *versions])
         for item in settings:
             repo.git("config", *item.split())
-        tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+        tree, steps = repo.merge_cache.create_memory_tree(start), list[NewCommit]()
         for number, item in enumerate(commits):
             changes = tree.merge(start, item)
             assert isinstance(changes, tuple)
@@ -308,7 +308,7 @@ def test_merging_the_same_changes_again_starts_no_process(
 
     def merge_all() -> list[object]:
         repo.merge_cache.prefetch_diffs((start, commit) for commit in commits)
-        tree = repo.merge_cache.open_tree(start)
+        tree = repo.merge_cache.create_memory_tree(start)
         return [tree.merge(start, commit) for commit in commits]
 
     first = merge_all()
@@ -349,7 +349,7 @@ def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(repo: BareR
             f"tree {objects.write_object('tree', data)}\n".encode() + COMMIT_TAIL
         )
 
-    tree = repo.merge_cache.open_tree(start)
+    tree = repo.merge_cache.create_memory_tree(start)
     for damaged in (
         commit_entries(("100644 a", blob), ("100644 missing", "1" * 40)),
         commit_entries(("100644 a", directory)),
@@ -368,7 +368,7 @@ def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(repo: BareR
     # A tree that gives one name to a file and a directory never passes that on.
     both = commit_entries(("100644 a", objects.write_blob(b"1\n")), ("40000 a", directory))
     for base in (start, repo.commit({"a/x": "1\n"})):
-        changes = repo.merge_cache.open_tree(base).merge(base, both)
+        changes = repo.merge_cache.create_memory_tree(base).merge(base, both)
         if not isinstance(changes, MergeConflict):
             assert (
                 len(

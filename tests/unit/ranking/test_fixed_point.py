@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.ranking import ballot, candidates, outcome, rules, track_records, voter_weights
-from waggle.ranking.voter_weights import ONE, fixed_point_log2, get_effective_family_size
+from waggle.ranking.voter_weights import ONE, count_effective_family_voters, fixed_point_log2
 
 POSITIVE = st.integers(1, 2**80)
 
@@ -58,8 +58,8 @@ def test_log2_takes_positive_fractions_only(pair: tuple[int, int]) -> None:
 
 
 def test_each_additional_family_member_adds_half_as_much() -> None:
-    assert [get_effective_family_size(n) / ONE for n in (0, 1, 2, 3)] == [0, 1, 1.5, 1.75]
-    assert get_effective_family_size(10**6) == 2 * ONE
+    assert [count_effective_family_voters(n) / ONE for n in (0, 1, 2, 3)] == [0, 1, 1.5, 1.75]
+    assert count_effective_family_voters(10**6) == 2 * ONE
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ def make_operator_context(world: World, name: str, **environ: str) -> Context:
     work_tree = world.create_store(name).work_tree or ""
     context = Context(cwd=work_tree, environ={**os.environ, **environ}, runtime=world.runtime)
     init.run(context, init.request_type())
-    context.borrow_space(world.open_space(context.repository))
+    context.use_already_open_space(world.open_space(context.repository))
     return context
 
 

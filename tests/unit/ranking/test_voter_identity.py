@@ -11,7 +11,7 @@ from waggle.ranking import ballot, candidates
 from waggle.ranking.ballot import Standing
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import MUTATED_TESTS, Check
-from waggle.ranking.rules import get_check_sort_key
+from waggle.ranking.rules import get_test_result_sort_key
 from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
@@ -280,7 +280,7 @@ def test_passing_in_more_environments_does_not_rank_higher(space: LocalSpace) ->
     for candidate in (first, other):
         record_test_run(space, candidate, 0)
     record_test_run(space, other, 0, environment="another Python")
-    assert get_check_sort_key(get_candidate(space, first)) == get_check_sort_key(
+    assert get_test_result_sort_key(get_candidate(space, first)) == get_test_result_sort_key(
         get_candidate(space, other)
     )
     record_test_run(space, other, 1, environment="a third")

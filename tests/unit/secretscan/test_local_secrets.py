@@ -12,7 +12,7 @@ from tests.conftest import ANN, World
 from waggle.cli import fast_vote
 from waggle.errors import WaggleError
 from waggle.ranking.candidates import Candidate
-from waggle.secretscan.local_values import LocalSecrets, is_plain_text
+from waggle.secretscan.local_values import LocalSecrets, is_line_of_ordinary_words
 from waggle.secretscan.scanner import scan_text
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
@@ -50,7 +50,9 @@ def append_expecting_quarantine(space: LocalSpace, title: str) -> str:
     ],
 )
 def test_secret_is_recognized_by_name_and_value(name: str, value: str, secret: str | None) -> None:
-    assert list(LocalSecrets(None, {name: value}).get_values()) == ([secret] if secret else [])
+    assert list(LocalSecrets(None, {name: value}).get_variable_names_by_secret()) == (
+        [secret] if secret else []
+    )
 
 
 def test_secret_from_environment_is_quarantined(
@@ -81,7 +83,9 @@ def test_env_files_in_subdirectories_are_read_but_samples_are_not(space: LocalSp
     (work_tree / "backend").mkdir()
     (work_tree / "backend" / ".env").write_text("DB_PASSWORD=another-horse-8\n")
     (work_tree / ".env.example").write_text(f"DB_PASSWORD={PASSWORD}\n")
-    assert LocalSecrets(str(work_tree), {}).get_values() == {"another-horse-8": "DB_PASSWORD"}
+    assert LocalSecrets(str(work_tree), {}).get_variable_names_by_secret() == {
+        "another-horse-8": "DB_PASSWORD"
+    }
 
 
 def test_fast_vote_falls_back_when_it_contains_secret(
@@ -109,10 +113,10 @@ TEXT_FRAGMENTS = st.text("abcXYZ019-_./+='\"!?,;()<>% ", max_size=24) | st.sampl
 @example("bearer abcdefghijklmno")
 @example('db_password "hunter2hunter2"')
 def test_no_rule_matches_plain_text(text: str) -> None:
-    if is_plain_text(text):
+    if is_line_of_ordinary_words(text):
         assert not scan_text(text, location="title")
 
 
 @pytest.mark.parametrize("title", ["make the test pass", "Reads well, passes 41 of 44 tests!"])
 def test_ordinary_sentences_are_plain(title: str) -> None:
-    assert is_plain_text(title)
+    assert is_line_of_ordinary_words(title)

@@ -13,7 +13,7 @@ from waggle.log.entry import Agent, Entry
 from waggle.state.facts import (
     FACT_FOLD,
     QUERY_CHARS_MAX,
-    QUERY_WORDS_MAX,
+    QUERY_TERMS_MAX,
     FactAssert,
     build_match_expression,
     search_facts,
@@ -117,7 +117,7 @@ def test_query_operators_are_plain_text(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "query", ["", " ", "***", "\0", "x" * (QUERY_CHARS_MAX + 1), "x " * (QUERY_WORDS_MAX + 1)]
+    "query", ["", " ", "***", "\0", "x" * (QUERY_CHARS_MAX + 1), "x " * (QUERY_TERMS_MAX + 1)]
 )
 def test_unsearchable_query_is_invalid(query: str) -> None:
     with pytest.raises(WaggleError) as caught:
@@ -127,4 +127,4 @@ def test_unsearchable_query_is_invalid(query: str) -> None:
 
 def test_query_at_the_length_limit_is_accepted() -> None:
     assert build_match_expression("a" * QUERY_CHARS_MAX)
-    assert build_match_expression("a " * QUERY_WORDS_MAX)
+    assert build_match_expression("a " * QUERY_TERMS_MAX)

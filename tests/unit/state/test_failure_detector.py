@@ -32,7 +32,7 @@ def learn_intervals(
     rhythm = ArrivalHistory(lease_s=lease_s, last_s=now_s)
     for interval in intervals:
         now_s += interval
-        rhythm = rhythm.add_arrival(now_s, lease_s)
+        rhythm = rhythm.with_arrival(now_s, lease_s)
     return rhythm
 
 
@@ -121,7 +121,7 @@ def test_only_time_differences_matter(intervals: list[float], start_s: float) ->
 def test_arbitrary_arrival_times_keep_phi_in_range(times: list[float]) -> None:
     rhythm = ArrivalHistory(lease_s=LEASE_S, last_s=0.0)
     for now_s in times:
-        rhythm = rhythm.add_arrival(now_s, LEASE_S)
+        rhythm = rhythm.with_arrival(now_s, LEASE_S)
         assert 0.0 <= rhythm.compute_phi(now_s) <= PHI_MAX
     assert len(rhythm.intervals) <= INTERVAL_WINDOW
     assert all(0.0 <= interval <= LEASE_S for interval in rhythm.intervals)

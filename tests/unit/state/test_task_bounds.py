@@ -10,7 +10,7 @@ from tests.property.test_task_properties import AGENTS, Replica
 
 from waggle.log.entry import Body, Entry
 from waggle.state.task_entries import TaskAdd, TaskBound
-from waggle.state.tasks import Task, WorkPaths, find_task, read_work_paths
+from waggle.state.tasks import Task, WorkPaths, find_task, read_allowed_and_denied_globs
 
 A_TASK = "aa" * 32
 IDS = (A_TASK, *(f"{n:064x}" for n in range(1, 9)))
@@ -18,7 +18,8 @@ OWNER, OTHER_DEVICE = "0" * 32, "1" * 32
 
 
 def fold_every_permutation(
-    *rows: tuple[str, Body], read: Callable[[sqlite3.Connection, Task], object] = read_work_paths
+    *rows: tuple[str, Body],
+    read: Callable[[sqlite3.Connection, Task], object] = read_allowed_and_denied_globs,
 ) -> set[object]:
     """Return the outcomes of folding these `(replica, body)` entries in every order."""
     entries = [

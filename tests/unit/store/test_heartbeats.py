@@ -58,7 +58,7 @@ def list_contents(heartbeats: HeartbeatStore) -> list[tuple[str, Heartbeat]]:
 def merge(
     heartbeats: HeartbeatStore, signed: SignedHeartbeats, now_ms: int = NOW_MS, *, live: bool = True
 ) -> str:
-    return heartbeats.merge_record(signed, now_ms, live=live, own_replica=OWN).status
+    return heartbeats.store_record_if_newer(signed, now_ms, live=live, own_replica=OWN).status
 
 
 @given(SEEDS)
@@ -86,7 +86,7 @@ def test_heartbeat_arrives_once_and_counters_never_decrease(seed: int) -> None:
     with TemporaryDirectory() as directory:
         heartbeats = HeartbeatStore(directory, "main")
         for signed in random.choices(records, k=2 * len(records)):
-            for heartbeat in heartbeats.merge_record(
+            for heartbeat in heartbeats.store_record_if_newer(
                 signed, NOW_MS, live=True, own_replica=OWN
             ).new_heartbeats:
                 assert heartbeat.counter > arrived.get(heartbeat.name, 0), seed
@@ -123,7 +123,9 @@ def test_invalid_record_is_refused_with_reason_and_changes_nothing(
 ) -> None:
     merge(heartbeats, make_record(1))
     before = heartbeats.list_heartbeats()
-    result = heartbeats.merge_record(INVALID_RECORDS[name], NOW_MS, live=True, own_replica=OWN)
+    result = heartbeats.store_record_if_newer(
+        INVALID_RECORDS[name], NOW_MS, live=True, own_replica=OWN
+    )
     assert result.status == "refused"
     assert result.reason
     assert heartbeats.list_heartbeats() == before
@@ -204,7 +206,9 @@ def test_store_learns_its_used_counters_from_remote(heartbeats: HeartbeatStore) 
     own = make_record(1).replica
     heartbeats.renew_membership(own, "ann", NOW_MS, lease=60)
     used = NOW_MS + 10_000
-    result = heartbeats.merge_record(make_record(used, "zoe"), NOW_MS, live=False, own_replica=own)
+    result = heartbeats.store_record_if_newer(
+        make_record(used, "zoe"), NOW_MS, live=False, own_replica=own
+    )
     assert result.status == "older"
     assert result.new_heartbeats == ()
     assert [item.heartbeat.name for item in heartbeats.list_heartbeats()] == ["ann"], (
@@ -227,7 +231,7 @@ def test_unknown_replicas_cannot_evict_known_ones(heartbeats: HeartbeatStore) ->
     for number in range(RECORDS_MAX + 3):
         key = Ed25519PrivateKey.from_private_bytes((1000 + number).to_bytes(32, "big"))
         signed = sign_heartbeats(key, "main", 1, [])
-        heartbeats.merge_record(
+        heartbeats.store_record_if_newer(
             signed, NOW_MS + number, live=True, own_replica=OWN, is_unknown=True
         )
     assert heartbeats.get_signed_record(make_record(1).replica) is not None

@@ -70,12 +70,12 @@ def exchange_heartbeats(world: World, sender: FakeDaemon, receiver: FakeDaemon, 
 def test_heartbeat_is_published_once_and_repeated_on_request(
     sender: FakeDaemon, receiver: FakeDaemon
 ) -> None:
-    assert sender.live.collect_new_messages(0.0) == sender.live.get_repeat_messages() == []
+    assert sender.live.collect_new_messages(0.0) == sender.live.get_messages_to_resend() == []
     sender.write_heartbeat()
     (message,) = sender.live.collect_new_messages(0.0)
     sender.now_s += 100
     assert sender.live.collect_new_messages(sender.now_s) == []
-    assert sender.live.get_repeat_messages() == [message]
+    assert sender.live.get_messages_to_resend() == [message]
     receiver.receive(message, message)
     assert receiver.list_agent_names() == ["ann"]
     assert receiver.live.rejected_count == 0
@@ -120,7 +120,7 @@ def test_repeated_record_is_not_an_arrival(
     exchange_heartbeats(world, sender, receiver, 12)
     for _ in range(8):
         receiver.now_s += 5
-        receiver.receive(*sender.live.get_repeat_messages())
+        receiver.receive(*sender.live.get_messages_to_resend())
     assert receiver.read_levels() == {"ann": 3}
 
 

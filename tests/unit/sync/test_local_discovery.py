@@ -76,7 +76,7 @@ def test_overlong_socket_path_falls_back_to_a_loopback_port(discovery_dir: str) 
     with reserve_endpoint(directory, "three") as third:
         assert third.peers == ()
     assert os.listdir(directory) == ["meeting.lock"]
-    endpoints.withdraw()  # already removed
+    endpoints.remove_port_file()  # already removed
 
 
 @pytest.mark.parametrize("character", ["?", "#", ";", "="])

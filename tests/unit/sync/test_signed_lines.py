@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.chain import make_initial_head, parse_lines_until_invalid
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.signed_lines import (
     SEQ_MAX,
@@ -22,7 +22,7 @@ from waggle.log.signed_lines import (
     verify_signed_head,
     verify_signed_lines,
 )
-from waggle.log.sshsig import sign_message, verify_message
+from waggle.log.sshsig import sign_message, verify_and_get_public_key
 from waggle.utils.clock import (
     ENTRY_BYTES_MAX,
     SEGMENT_BYTES_MAX,
@@ -48,7 +48,7 @@ ORDER = 2**252 + 27742317777372353535851937790883648493
 
 
 def compute_entry_ids() -> list[str]:
-    links, refusal = validate_lines(make_initial_head("main", REPLICA), LINES)
+    links, refusal = parse_lines_until_invalid(make_initial_head("main", REPLICA), LINES)
     assert refusal is None
     return [link.id for link in links]
 
@@ -73,7 +73,7 @@ def test_lines_signed_by_version_1_verify() -> None:
     golden = bytes.fromhex((GOLDEN / "said").read_text())
     read = msgspec.msgpack.decode(golden, type=SignedLines)
     verify_signed_lines(read)
-    links, _ = validate_lines(make_initial_head("main", REPLICA), read.lines)
+    links, _ = parse_lines_until_invalid(make_initial_head("main", REPLICA), read.lines)
     assert links[-1].id == read.head.hash == compute_entry_ids()[-1]
 
 
@@ -131,7 +131,7 @@ def test_head_and_ssh_signatures_are_not_interchangeable() -> None:
     text = base64.b64encode(blob[:-64] + head.signature).decode()
     rows = "\n".join(text[i : i + 70] for i in range(0, len(text), 70))
     with pytest.raises(ValueError, match="does not match"):
-        verify_message(f"{begin}{rows}{end}", signed)
+        verify_and_get_public_key(f"{begin}{rows}{end}", signed)
 
 
 def test_statements_of_different_heads_differ() -> None:

@@ -24,7 +24,7 @@ from waggle.sync.wire import (
     WireError,
     decode_message,
     encode_message,
-    truncate_to_size,
+    take_messages_within_size,
 )
 from waggle.utils.clock import SEGMENT_ENTRIES_MAX
 
@@ -150,7 +150,7 @@ def test_largest_message_round_trips_and_a_larger_one_is_rejected() -> None:
 )
 def test_response_is_the_leading_messages_that_fit(sizes: list[int], fitting: int) -> None:
     messages = [bytes(size) for size in sizes]
-    assert truncate_to_size(iter(messages), 10) == messages[:fitting]
+    assert take_messages_within_size(iter(messages), 10) == messages[:fitting]
 
 
 def test_every_type_has_its_own_code() -> None:

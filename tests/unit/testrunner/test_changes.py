@@ -242,7 +242,7 @@ def test_mixed_trees_take_work_and_tests_from_different_commits(tmp_path: Path) 
         },
     )
     assert project.has_tree(
-        project.mixer.build_probe(project.base, commit),
+        project.mixer.build_tests_only_commit(project.base, commit),
         {
             **tests,
             **edit_file("src/lib.rs", "== 1", "== 2"),
@@ -283,5 +283,5 @@ def test_files_that_kept_tests_import_are_not_emptied(tmp_path: Path) -> None:
             "tests/conftest.py": "from test_fixtures import *\n",
         }
     )
-    others = project.mixer.list_other_test_files(commit, ["tests/unit/test_compatibility.py"])
+    others = project.mixer.list_skippable_test_files(commit, ["tests/unit/test_compatibility.py"])
     assert others == ["tests/test_app.py"]

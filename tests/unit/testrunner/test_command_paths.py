@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from waggle.errors import WaggleError
-from waggle.testrunner.command_paths import localize_command, make_command_portable
+from waggle.testrunner.command_paths import expand_home_in_command, make_command_portable
 
 ROOT, HOME = "/home/ann/proj", "/home/ann"
 
@@ -32,7 +32,9 @@ def test_home_paths_are_expanded_for_the_sandbox(tmp_path: Path) -> None:
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/check").touch()
     command = """~/bin/check "~/bin/check" && awk '$1 ~/bin2/' x"""
-    assert localize_command(command, str(tmp_path)) == command.replace("~/bin/", f"{tmp_path}/bin/")
+    assert expand_home_in_command(command, str(tmp_path)) == command.replace(
+        "~/bin/", f"{tmp_path}/bin/"
+    )
 
 
 def test_root_path_after_cd_is_rejected() -> None:

@@ -10,8 +10,8 @@ from waggle.textmerge.base_version import (
     FileVersion,
     Reading,
     TextChange,
-    classify_readings,
     infer_change,
+    infer_changes_and_extend_history,
 )
 from waggle.textmerge.conflicts import SavedChange, find_line_conflicts
 from waggle.textmerge.merge import merge_saves, merge_text
@@ -115,7 +115,11 @@ def classify_writes(
     history: list[FileVersion], *texts: str | None, read: bool = False
 ) -> list[TextChange]:
     """Return the changes of a writer that wrote these texts within a second."""
-    return [*classify_readings(history, [Reading(1000, written, read) for written in texts])]
+    return [
+        *infer_changes_and_extend_history(
+            history, [Reading(1000, written, read) for written in texts]
+        )
+    ]
 
 
 def test_two_lines_appended_within_a_second_are_both_saved() -> None:
@@ -164,7 +168,7 @@ def test_old_copy_reverts_nothing_unless_it_is_an_undo() -> None:
 def test_truncated_text_is_not_a_save(broken: str) -> None:
     """It looks like a deletion only if it ends with a complete line."""
     (change,) = classify_writes([FileVersion(0, "one\ntwo\nthree\n")], broken)
-    assert change.is_save == broken.endswith("\n")
+    assert change.should_publish == broken.endswith("\n")
 
 
 def test_text_written_in_pieces_is_one_save() -> None:
@@ -182,8 +186,10 @@ def test_typing_with_autosave_leaves_no_fragments() -> None:
     for count in range(1, len(typed) + 1):
         text = f"{present}{typed[:count]}\n" if count == 1 else None
         ours = text or present.replace(f"{typed[: count - 1]}\n", f"{typed[:count]}\n", 1)
-        for change in classify_readings(history, [Reading(10 * count, ours, was_read=True)]):
-            assert change.is_save
+        for change in infer_changes_and_extend_history(
+            history, [Reading(10 * count, ours, was_read=True)]
+        ):
+            assert change.should_publish
             other = merge_text(present, present, f"{present}- other {count}\n")
             present = merge_text(change.base, other, change.text) or ""
         history.append(FileVersion(10 * count + 2, present))

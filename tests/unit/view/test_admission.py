@@ -26,7 +26,7 @@ from waggle.view.trust import (
     TrustDecisions,
     TrustPolicy,
     compute_trust_limits,
-    count_accepted,
+    count_accepted_entries,
     resolve_fork,
 )
 
@@ -98,7 +98,7 @@ def test_accepted_entries_match_reference_in_any_order(seed: int, decision_count
             TrustPolicy(listed=listed), resolve(decisions), REPLICA, OTHER
         )
         links, forked = resolve_fork(chains, limits.admits)
-        accepted = links[: count_accepted(links, limits, WALL_MS)]
+        accepted = links[: count_accepted_entries(links, limits, WALL_MS)]
         assert [item.id for item in accepted] == expected
         assert forked or links in chains
 
@@ -132,12 +132,14 @@ DISTRUST_DECISION = Distrust(
 
 
 def get_rejection(decision: TrustDecision, space: str = SPACE) -> str | None:
-    return find_rejection_reason(decision, decision.said(space), OPERATORS)
+    return find_rejection_reason(decision, decision.get_bytes_to_sign(space), OPERATORS)
 
 
 def test_decision_signed_by_operator_for_this_space_is_valid() -> None:
     assert (
-        get_rejection(sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.said(SPACE)))
+        get_rejection(
+            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE))
+        )
         is None
     )
 
@@ -148,27 +150,33 @@ def test_decision_signed_by_operator_for_this_space_is_valid() -> None:
      {"operator": format_public_key(public(11))}, {"signature": "x"}],
 )  # fmt: skip
 def test_modified_decision_is_rejected(change: dict[str, object]) -> None:
-    decision = sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.said(SPACE))
+    decision = sign_statement(
+        key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)
+    )
     assert get_rejection(msgspec.structs.replace(decision, **change)) is not None
 
 
 def test_decision_with_wrong_signer_space_or_kind_is_rejected() -> None:
     untrusted = msgspec.structs.replace(DISTRUST_DECISION, operator=format_public_key(public(12)))
-    assert get_rejection(sign_statement(key(12), untrusted, untrusted.said(SPACE))) is not None
+    assert (
+        get_rejection(sign_statement(key(12), untrusted, untrusted.get_bytes_to_sign(SPACE)))
+        is not None
+    )
     forged = msgspec.structs.replace(
-        sign_statement(key(12), DISTRUST_DECISION, DISTRUST_DECISION.said(SPACE)),
+        sign_statement(key(12), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)),
         operator=DISTRUST_DECISION.operator,
     )
     assert get_rejection(forged) is not None
     assert (
         get_rejection(
-            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.said(SPACE)), "elsewhere"
+            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)),
+            "elsewhere",
         )
         is not None
     )
     fields = {
         **msgspec.to_builtins(
-            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.said(SPACE))
+            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE))
         )
     }
     del fields["last"]

@@ -202,7 +202,7 @@ def test_entries_that_break_a_fold_are_skipped(world: World) -> None:
     with LocalSpace(source.repository, "main", folds, world.runtime) as single_batch:
         expected_digest = single_batch.compute_digest()
         assert len(list_titles(single_batch)) == 16
-        assert list(single_batch.view.get_skipped(source.replica)) == [1, 8, 9, 20]
+        assert list(single_batch.view.get_skip_reasons_by_seq(source.replica)) == [1, 8, 9, 20]
         reported = [
             item for item in verify_logs(single_batch).problems if "OverflowError" in item.reason
         ]

@@ -35,7 +35,10 @@ def test_each_cell_has_the_tests_state() -> None:
     assert columns[0].messages == {0: "no"}
     assert result_matrix.count_passing(columns, 0, hidden=False) == (2, 2)
     assert result_matrix.count_passing(columns, 3, hidden=False) is None
-    assert [column.name for column in result_matrix.find_extra_passes(columns, 0, 1)] == ["x", "y"]
+    assert [column.name for column in result_matrix.find_tests_only_row_passes(columns, 0, 1)] == [
+        "x",
+        "y",
+    ]
 
 
 def test_tests_of_a_newly_loading_file_replace_its_column() -> None:
@@ -81,6 +84,6 @@ def test_cells_fit_and_never_overlap(rows: list[tuple[str, bool, str]]) -> None:
     assert len(places) <= TESTS_MAX
     assert grid.width <= WIDTH + 60
     if grid.omitted:
-        assert all(column.discrimination for column in grid.columns)
+        assert all(column.discrimination_score for column in grid.columns)
     for label in (*grid.files, *grid.parts):
         assert 0 <= label.x <= label.x + label.width <= grid.width

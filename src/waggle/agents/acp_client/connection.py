@@ -8,15 +8,15 @@ import json
 import re
 from typing import Any
 
-from .protocol import (
+from waggle.agents.acp_client.protocol import (
     INVALID_PARAMS,
     METHOD_NOT_FOUND,
     TEXT_CHARS_MAX,
     AgentError,
     AgentExitedError,
     Fields,
+    coerce_count_or_price,
     coerce_list,
-    coerce_number,
     emit_event,
     extract_error_message,
     get_field,
@@ -24,6 +24,7 @@ from .protocol import (
     iter_lines,
     print_line,
 )
+
 from .tool_calls import Permissions, ToolCall
 
 CALLS_MAX = 256
@@ -160,10 +161,12 @@ class Connection:
     def _handle_session_update(self, update: Fields) -> None:
         kind = get_text(update, "sessionUpdate")
         if kind == "usage_update" and get_field(update, "cost", "currency") == "USD":
-            self.cost = max(self.cost, coerce_number(get_field(update, "cost", "amount")))
+            self.cost = max(self.cost, coerce_count_or_price(get_field(update, "cost", "amount")))
         if self.is_replaying:
             return
-        self.tokens += int(coerce_number(get_field(update, "_meta", "usage", "totalTokens")))
+        self.tokens += int(
+            coerce_count_or_price(get_field(update, "_meta", "usage", "totalTokens"))
+        )
         if kind == "agent_message_chunk":
             self._buffer_message_chunk(get_text(update, "content", "text"))
         elif kind in {"tool_call", "tool_call_update"}:

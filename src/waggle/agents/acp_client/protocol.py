@@ -61,7 +61,7 @@ def coerce_list(value: object) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def coerce_number(value: object) -> float:
+def coerce_count_or_price(value: object) -> float:
     """Return `value` if it is a plausible count or price, otherwise 0."""
     return value if isinstance(value, int | float) and 0 <= value < 1e15 else 0
 

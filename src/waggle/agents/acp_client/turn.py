@@ -5,18 +5,19 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from .connection import Connection
-from .protocol import (
+from waggle.agents.acp_client.protocol import (
     AUTH_REQUIRED,
     SESSION_LOST,
     AgentError,
+    coerce_count_or_price,
     coerce_list,
-    coerce_number,
     emit_event,
     get_field,
     get_text,
     print_line,
 )
+
+from .connection import Connection
 
 PROTOCOL_VERSION = 1
 SANDBOXED_MODES = ("bypassPermissions", "agent-full-access", "full-access", "yolo")
@@ -108,11 +109,13 @@ async def set_unattended_mode(agent: Connection, session_info: object) -> None:
         await agent.send_request("session/set_mode", sessionId=agent.session, modeId=mode)
 
 
-def find_model(response: object, session_info: object) -> str | None:
+def find_most_used_model(response: object, session_info: object) -> str | None:
     """Return the model that the agent reports as most used, or else its configured model."""
     tokens_by_model = {
-        get_text(item, "model"): coerce_number(get_field(item, "token_count", "totalTokens"))
-        or coerce_number(get_field(item, "token_count", "input_tokens"))
+        get_text(item, "model"): coerce_count_or_price(
+            get_field(item, "token_count", "totalTokens")
+        )
+        or coerce_count_or_price(get_field(item, "token_count", "input_tokens"))
         for item in coerce_list(get_field(response, "_meta", "quota", "model_usage"))
     }
     if tokens_by_model:
@@ -147,11 +150,11 @@ async def run_turn(agent: Connection, session: str | None, prompt: str) -> dict[
     agent.flush_message()
     if agent.agent not in _LAST_STEP_USAGE_ONLY:
         agent.tokens = (
-            int(coerce_number(get_field(response, "usage", "totalTokens"))) or agent.tokens
+            int(coerce_count_or_price(get_field(response, "usage", "totalTokens"))) or agent.tokens
         )
     return {
         "type": "ended",
         "why": get_text(response, "stopReason"),
         "words": agent.last_message,
-        "model": find_model(response, session_info),
+        "model": find_most_used_model(response, session_info),
     }

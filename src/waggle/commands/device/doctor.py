@@ -25,7 +25,7 @@ from waggle.commands.device.checks.findings import (
     make_ok,
     make_warning,
 )
-from waggle.commands.device.host_probe import clean_up_probe, probe_host
+from waggle.commands.device.host_probe import delete_leftover_probe_refs, probe_ledger_support
 from waggle.commands.device.sync import TIMEOUT_S, format_withheld_candidates
 from waggle.commands.operation import operation, opt
 from waggle.errors import ERROR_KINDS, WaggleError
@@ -159,15 +159,15 @@ def doctor(
     if remote or (
         is_healthy and os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
     ):
-        findings += clean_up_probe(context)
-        findings += _check_remotes(context, remote)
+        findings += delete_leftover_probe_refs(context)
+        findings += _diagnose_remote_sync(context, remote)
     if minutes:
         for item in context.space.resolve_remotes(remote, context.cwd):
-            findings += probe_host(context, item, minutes * 60) if item.can_push else ()
+            findings += probe_ledger_support(context, item, minutes * 60) if item.can_push else ()
     return Examined(healthy=all(item.severity != "error" for item in findings), diagnoses=findings)
 
 
-def _check_remotes(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
+def _diagnose_remote_sync(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
     """Check the sync state: live for the named remotes, otherwise as of the last sync."""
     space = context.space
     transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
@@ -194,7 +194,7 @@ def _check_remotes(context: Context, remote_names: tuple[str, ...]) -> Diagnoses
             mirror = load_mirror(space.store_dir, remote, space.name)
             remote_tips = mirror.get_refs_under(remote.get_ref_dir(space.name))
             yield from _diagnose_last_sync(remote, last_syncs[remote.name].trouble, mirror.waiting)
-        yield _diagnose_own_log(space, remote, remote_tips.get(space.journal.replica))
+        yield _diagnose_own_log_on_remote(space, remote, remote_tips.get(space.journal.replica))
     withheld = summarize_withheld(space.objects, list_withheld_commits(space.objects, space.name))
     if withheld is not None:
         hint = "To publish those commits, push them or run `waggle sync --unpushed`."
@@ -222,7 +222,7 @@ def _diagnose_last_sync(remote: Remote, kind: str | None, skipped_refs: int) -> 
         yield make_warning("remote", message, hint)
 
 
-def _diagnose_own_log(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
+def _diagnose_own_log_on_remote(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
     """Report how much of this replica's log `remote` has."""
     log, committed = (
         (space.name, space.journal.replica),

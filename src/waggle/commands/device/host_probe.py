@@ -26,7 +26,7 @@ _MOVE_LEDGER_HINT = (
 )
 
 
-def probe_host(context: Context, remote: Remote, seconds: float) -> Diagnoses:
+def probe_ledger_support(context: Context, remote: Remote, seconds: float) -> Diagnoses:
     """Run concurrent writers against `remote`, and report whether it can host a ledger."""
     space, directory = context.space, context.repository.common_dir
     transport = Transport(directory, context.environ, TIMEOUT_S)
@@ -45,7 +45,7 @@ def probe_host(context: Context, remote: Remote, seconds: float) -> Diagnoses:
             seconds, lambda message: context.emit("remote", f"{remote.name}: {message}")
         )
     finally:
-        cleanup_findings = iter([*clean_up_probe(context)])
+        cleanup_findings = iter([*delete_leftover_probe_refs(context)])
     yield from _diagnose_probe(remote.name, outcome)
     yield from cleanup_findings
     yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")
@@ -101,7 +101,7 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         )
 
 
-def clean_up_probe(context: Context) -> Diagnoses:
+def delete_leftover_probe_refs(context: Context) -> Diagnoses:
     """Delete the refs left behind by an interrupted probe."""
     store_dir = context.repository.store_dir
     if not os.path.exists(store_dir):

@@ -15,7 +15,7 @@ from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
 from waggle.git.remote import find_remotes
 from waggle.log.sshsig import format_public_key
-from waggle.logstore.commit import write_allowed_signers
+from waggle.logstore.commit import add_allowed_signers
 from waggle.logstore.segments import collect_diverged_entries
 from waggle.onboarding.installer import Change, find_presets, plan_edits
 from waggle.space import Runtime
@@ -98,7 +98,7 @@ def initialize_store(
             if all_operators != settings.operators or not os.path.exists(path):
                 config.update_config(store_dir, operators=all_operators)
             public_key = owner.get_private_key().public_key().public_bytes_raw()
-            write_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
+            add_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
     finally:
         journal.close()
     return owner, created
@@ -126,7 +126,7 @@ _ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
 
 def _format_init(result: Initialised) -> Iterator[str]:
     if result.replica is not None:
-        status = "created" if result.created else "already exists"
+        status = "created" if result.created else "already set up"
         yield f"{status}: {result.store} (device {result.replica[:12]})"
     for file in result.files:
         action = _ACTION_LABELS.get(file.action, file.action)
@@ -142,7 +142,7 @@ def _format_init(result: Initialised) -> Iterator[str]:
         yield "next: review and commit these files, so that every worktree has them"
         return
     yield 'next: waggle race "make the tests pass" --agent claude --test "python -m pytest -q"'
-    yield "agents working in this repository should start with `waggle prime`"
+    yield "if you start an agent yourself, have it run `waggle prime` for instructions"
 
 
 @operation(

@@ -25,7 +25,7 @@ class LargeContent(Model, frozen=True, kw_only=True):
     """The command that pushes them."""
 
 
-def find_unsent_lfs_content(space: LocalSpace, remote: str) -> LargeContent | None:
+def find_unreported_lfs_content(space: LocalSpace, remote: str) -> LargeContent | None:
     """Return the LFS content of candidates that has not been reported before, if any."""
     if not os.path.isdir(os.path.join(space.repository.common_dir, "lfs")):
         return None
@@ -40,7 +40,7 @@ def find_unsent_lfs_content(space: LocalSpace, remote: str) -> LargeContent | No
     unreported = [(commit, base) for _, commit, base in rows if commit not in reported]
     store = lfs.get_store_dir(space.repository) if unreported else ""
     for commit, base in unreported:
-        if space.objects.is_readable(commit) and space.objects.is_readable(base):
+        if space.objects.is_object_readable(commit) and space.objects.is_object_readable(base):
             changes = list_file_changes(space.repository, base, commit)
             pointers |= lfs.find_pointers(space.repository, changes)
     write_private_file(record_path, msgspec.json.encode([commit for _, commit, _ in rows]).decode())

@@ -9,7 +9,7 @@ from typing import Annotated
 import msgspec
 
 from waggle.commands.context import Context
-from waggle.commands.device.lfs_warning import LargeContent, find_unsent_lfs_content
+from waggle.commands.device.lfs_warning import LargeContent, find_unreported_lfs_content
 from waggle.commands.operation import Tool, arg, operation, opt
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.errors import EXIT_PARTIAL, WaggleError
@@ -73,7 +73,7 @@ def _format_sync(result: Synced) -> Iterator[str]:
     for space in result.spaces:
         if len(result.spaces) > 1:
             yield f"space {space.report.space}"
-        yield from _format_space(space)
+        yield from _format_space_sync_report(space)
 
 
 @operation(
@@ -184,7 +184,7 @@ def _sync_space(
     # A trust decision applies wherever it is in a log, so all new entries must be read before
     # reporting which logs are accepted. Folding does that, and here it does not delay a reader.
     space.refresh_view()
-    admitted, held_back = space.count_entries()
+    admitted, held_back = space.count_accepted_and_unaccepted()
     duplicates = []
     if len(admitted) > 1:
         from waggle.workqueue.duplicate_tasks import remove_duplicate_tasks
@@ -197,7 +197,7 @@ def _sync_space(
         held_back=held_back,
         begun=first_pushes,
         waiting=summarize_withheld(space.objects, withheld),
-        large=find_unsent_lfs_content(space, reached[0]) if reached else None,
+        large=find_unreported_lfs_content(space, reached[0]) if reached else None,
         doubles=duplicates,
     )
 
@@ -226,7 +226,7 @@ def _format_first_push(first_push: First) -> str:
     )
 
 
-def _format_space(result: SpaceSynced) -> Iterator[str]:
+def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
     report = result.report
     if report.was is not None:
         yield (
@@ -239,7 +239,7 @@ def _format_space(result: SpaceSynced) -> Iterator[str]:
     )
     yield from map(_format_first_push, result.begun)
     for exchanged in report.remotes:
-        yield from _format_remote(exchanged, report)
+        yield from _format_remote_sync_report(exchanged, report)
     for replica, count in result.held_back.items():
         yield (
             f"not accepted: {format_count(count, 'entry')} from {shorten_id(replica)}; see "
@@ -257,7 +257,7 @@ def _format_space(result: SpaceSynced) -> Iterator[str]:
         yield f"  Other devices need it to apply the candidates. Run `{result.large.command}`"
 
 
-def _format_remote(exchanged: Exchanged, report: Report) -> Iterator[str]:
+def _format_remote_sync_report(exchanged: Exchanged, report: Report) -> Iterator[str]:
     name = sanitize_line(exchanged.remote, 80)
     if exchanged.fetched:
         received = sum(exchanged.received.values())

@@ -78,7 +78,7 @@ async def _run_daemon(
         context.emit("effect", sanitize_line(message, 400))
 
     stop_functions = [
-        *_start_request_handlers(context, spaces, report_effect),
+        *_start_effect_request_handlers(context, spaces, report_effect),
         _start_file_watcher(context, report_effect),
     ]
     with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
@@ -91,7 +91,7 @@ async def _run_daemon(
     return WentDown(entries=entries)
 
 
-def _start_request_handlers(
+def _start_effect_request_handlers(
     context: Context, spaces: Sequence[str], report: Callable[[str], None]
 ) -> list[Callable[[], None]]:
     """Start running the effects that others request, if any are offered; return stop functions."""

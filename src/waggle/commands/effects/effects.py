@@ -302,7 +302,7 @@ def _reject_task_id(context: Context, effect: str) -> None:
         task = find_task(context.space.refresh_view(), normalize_id_prefix(effect))
     except WaggleError:  # It is not a task id.
         return
-    question_command = context.format_command(f"question {shorten_id(task.id)}")
+    question_command = context.format_follow_up_command(f"question {shorten_id(task.id)}")
     raise WaggleError(
         "usage",
         f"{effect} is a task, not an effect",
@@ -340,8 +340,8 @@ def approve(
 
     Only the operator can do this. The approval is signed with your key.
     """
-    if context.previous_write is not None:  # An approved request is no longer open.
-        recorded = context.read_recorded_body(context.previous_write, EffectApproval)
+    if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
+        recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)
         return Approved(request=recorded.request, allowed=not recorded.refused)
     matches = [
         open_request
@@ -369,7 +369,7 @@ def approve(
         operator="",
         signature="",
     )
-    context.append(statements.sign_statement(key, body, body.said(context.space.name)))
+    context.append(statements.sign_statement(key, body, body.get_bytes_to_sign(context.space.name)))
     return Approved(request=matches[0].id, allowed=not refuse)
 
 

@@ -12,7 +12,7 @@ from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.ledger.effects import Effect
 from waggle.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
-from waggle.ledger.once import OnceRequest, compute_command_digest, read_cached_effect
+from waggle.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
 from waggle.state.effects import State
 from waggle.utils.model import Model
 from waggle.utils.process import defer_interrupts, run_process, terminate_process
@@ -45,7 +45,7 @@ class Once(Model, frozen=True, kw_only=True):
     note: str
 
 
-def _format_once(result: Once) -> Iterator[str]:
+def _format_result_note(result: Once) -> Iterator[str]:
     if result.note:
         yield result.note
 
@@ -53,7 +53,7 @@ def _format_once(result: Once) -> Iterator[str]:
 @operation(
     "once",
     example="waggle once deploy-1.4 -- ./deploy.sh 1.4",
-    show=_format_once,
+    show=_format_result_note,
     consistency="strong",
     output_style="as it is",
     status=lambda result: result.exit or 0,
@@ -109,17 +109,17 @@ def once(
         limit_s=timeout,
         wait_s=wait,
         idempotency_window_s=_parse_duration(idempotent),
-        probe=partial(_run_probe, context, probe) if probe else None,
+        probe=partial(_probe_whether_action_happened, context, probe) if probe else None,
     )
 
-    stored = read_cached_effect(context.repository.store_dir, context.space_name, request)
+    stored = read_cached_done_effect(context.repository.store_dir, context.space_name, request)
     if stored is not None and not stored.kept:
         context.on_output(1, stored.out.encode())
         return _build_once_result(effect, stored, ran=False)
     from waggle.ledger import command  # imported lazily: most calls are repeats
 
     outcome = command.run_command_once(
-        lambda: _open_ledger(context.open_space),
+        lambda: _open_space_and_ledger(context.open_space),
         request,
         command_,
         context.environ,
@@ -130,17 +130,17 @@ def once(
     )
 
 
-def _run_probe(context: Context, probe: str) -> bool | None:
+def _probe_whether_action_happened(context: Context, probe: str) -> bool | None:
     """Return whether the action happened according to `probe`; None if the probe itself failed."""
     argv = ("sh", "-c", probe)  # the user's own command line, unchanged
     status = run_process(argv, cwd=context.cwd, environ=context.environ).status
     return None if status is None else {0: True, 1: False}.get(status)
 
 
-def _open_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
+def _open_space_and_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
     """Open a space and its ledger; raise `not_run` if there is no shared ledger."""
     from waggle.ledger import factory
-    from waggle.ledger.base import make_not_run_error
+    from waggle.ledger.base import to_not_run_error
 
     try:
         space = open_space()
@@ -148,7 +148,7 @@ def _open_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledg
     except WaggleError as error:
         if error.code not in {"environment", "not_initialised"}:
             raise
-        raise make_not_run_error(error) from error
+        raise to_not_run_error(error) from error
 
 
 def _build_once_result(key: str, effect: Effect, *, ran: bool, note: str = "") -> Once:
@@ -230,7 +230,7 @@ def lock(
         raise WaggleError(
             "usage", "no command was specified", "Put it last: `waggle lock NAME -- COMMAND`."
         )
-    held_lock = Lock(*_open_ledger(lambda: context.space), name, context.agent.name)
+    held_lock = Lock(*_open_space_and_ledger(lambda: context.space), name, context.agent.name)
     fence = held_lock.acquire(lease, wait)
     try:
         status = _run_with_lock(context, held_lock, lease, command_, fence)

@@ -20,7 +20,7 @@ from waggle.state.facts import (
     FactAssert,
     FactBody,
     FactRetract,
-    validate_term,
+    validate_entity_or_attribute,
 )
 from waggle.state.registers import ALWAYS, Register
 from waggle.utils.clock import MILLIS_MAX, make_timestamp
@@ -104,7 +104,7 @@ def format_conflict_help(register: RegisterShape) -> Iterator[str]:
     arguments += [] if register.value is None else [register.value]
     verb = "retract" if register.value is None else "add"
     dashes = "-- " if any(argument.startswith("-") for argument in arguments) else ""
-    if all(map(_is_quotable, arguments)):
+    if all(map(_is_safe_to_shell_quote, arguments)):
         quoted = " ".join(map(shlex.quote, arguments))
         yield "check which value is correct, then resolve it (change the value if necessary):"
         yield f"  waggle fact {verb} --supersedes {register.seen} {dashes}{quoted}"
@@ -112,7 +112,7 @@ def format_conflict_help(register: RegisterShape) -> Iterator[str]:
         yield f"resolve it with `waggle fact {verb}` and --supersedes {register.seen}"
 
 
-def _is_quotable(text: str) -> bool:
+def _is_safe_to_shell_quote(text: str) -> bool:
     """Return whether `text` is short and safe inside single quotes in any shell."""
     return text.isprintable() and "'" not in text and len(text) <= QUOTED_CHARS_MAX
 
@@ -184,7 +184,7 @@ class FactWritten(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def select_superseded(
+def select_superseded_fact_ids(
     register: Register[Fact] | None, writer: str, names: Iterable[str]
 ) -> tuple[str, ...]:
     """Return the ids that a write supersedes: `names`, then the writer's own heads, newest first.
@@ -203,13 +203,15 @@ def select_superseded(
     return tuple(dict.fromkeys([*chosen, *own_heads]))[:SUPERSEDES_MAX]
 
 
-def _resolve_superseded(
+def _resolve_superseded_fact_ids(
     context: Context, entity: str, attribute: str, supersedes: Iterable[str]
 ) -> tuple[str, ...]:
-    validate_term("entity", entity)
-    validate_term("attribute", attribute)
+    validate_entity_or_attribute("entity", entity)
+    validate_entity_or_attribute("attribute", attribute)
     names = list(_resolve_fact_ids(context, entity, attribute, supersedes))
-    return select_superseded(_load_register(context, entity, attribute), context.writer, names)
+    return select_superseded_fact_ids(
+        _load_register(context, entity, attribute), context.writer, names
+    )
 
 
 def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
@@ -309,7 +311,7 @@ def fact_add(
         attribute=attribute,
         value=value,
         source=source,
-        supersedes=_resolve_superseded(context, entity, attribute, supersedes),
+        supersedes=_resolve_superseded_fact_ids(context, entity, attribute, supersedes),
     )
     return _write_fact(context, body)
 
@@ -334,7 +336,7 @@ def fact_retract(
     Retracts your own value, and other agents' values only if you name them with --supersedes. The
     history is kept.
     """
-    chosen = _resolve_superseded(context, entity, attribute, supersedes)
+    chosen = _resolve_superseded_fact_ids(context, entity, attribute, supersedes)
     if _load_register(context, entity, attribute) is None:
         raise _build_not_found_error(entity, attribute)
     body = FactRetract(entity=entity, attribute=attribute, source=source, supersedes=chosen)

@@ -25,7 +25,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.commands.context import Context, Durable
-from waggle.commands.facts.facts import select_superseded
+from waggle.commands.facts.facts import select_superseded_fact_ids
 from waggle.commands.operation import arg, operation
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.log.entry import Id
@@ -154,7 +154,7 @@ class _FactImporter:
             else:
                 drafts.append((number, draft))
         try:
-            self._count_writes(self._append_drafts([draft for _, draft in drafts]))
+            self._update_write_counts(self._append_drafts([draft for _, draft in drafts]))
         except WaggleError as error:
             if error.code not in _LINE_ERROR_CODES:
                 raise
@@ -163,7 +163,7 @@ class _FactImporter:
     def _append_individually(self, drafts: Iterable[tuple[int, Draft]]) -> None:
         for number, draft in drafts:
             try:
-                self._count_writes(self._append_drafts([draft]))
+                self._update_write_counts(self._append_drafts([draft]))
             except WaggleError as error:
                 if error.code not in _LINE_ERROR_CODES:
                     raise
@@ -189,13 +189,14 @@ class _FactImporter:
             attribute=line.attribute,
             value=line.value,
             source=line.source,
-            supersedes=select_superseded(register, self.writer, ()),
+            supersedes=select_superseded_fact_ids(register, self.writer, ()),
         )
         return Draft(
-            body=body, key=self.context.get_journal_key(line.key) or f"fact.import/{line.key}"
+            body=body,
+            key=self.context.get_stored_idempotency_key(line.key) or f"fact.import/{line.key}",
         )
 
-    def _count_writes(self, writes: Iterable[Written]) -> None:
+    def _update_write_counts(self, writes: Iterable[Written]) -> None:
         for write in writes:
             self.written_ids.add(write.id)
             self.added += write.fresh

@@ -15,7 +15,7 @@ LOCAL_POLL_INTERVAL_S = 2.0
 """The refresh interval when there is no remote. Other local processes may still write."""
 
 
-def sync_remotes(context: Context, remote_errors: dict[str, str]) -> float:
+def sync_and_get_next_delay(context: Context, remote_errors: dict[str, str]) -> float:
     """Sync this space's logs, and return the number of seconds to wait before the next sync.
 
     Work continues if no remote is reachable, since all writes are stored locally. `remote_errors`
@@ -49,7 +49,7 @@ def sync_remotes(context: Context, remote_errors: dict[str, str]) -> float:
                 "remote", f"{describe_removed_duplicates(duplicates)}; continuing with those"
             )
         addresses = [get_remote_url(space.objects.git, remote) for remote in remotes]
-        devices = len(space.count_entries()[0])
+        devices = len(space.count_accepted_and_unaccepted()[0])
     return max(
         (compute_sync_interval_s(remote, devices) for remote in addresses),
         default=LOCAL_POLL_INTERVAL_S,

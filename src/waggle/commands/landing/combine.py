@@ -19,7 +19,7 @@ from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 from waggle.ranking.ballot import Standing
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
-from waggle.state.tasks import Task, read_work_paths
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, recording, runner
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.runner import TestPlan, TestRun
@@ -103,7 +103,7 @@ def combine(
         commit,
         context.agent,
         claims=Claims(summary=f"merge of the candidates by {authors}"),
-        key=context.get_journal_key(),
+        key=context.get_stored_idempotency_key(),
     )
     if written is None:
         raise WaggleError(
@@ -146,8 +146,8 @@ def _merge_candidates(
     """Merge the second candidate's change into the first, and return the new commit."""
     repository = context.repository
     ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
-    remaining_commit = commits.revert_paths(repository, base, theirs, [*use_first])
-    changes = MergeCache(repository).open_tree(ours).merge(base, remaining_commit)
+    remaining_commit = commits.commit_with_paths_reverted(repository, base, theirs, [*use_first])
+    changes = MergeCache(repository).create_memory_tree(ours).merge(base, remaining_commit)
     if isinstance(changes, MergeConflict):
         raise WaggleError(
             "failed",
@@ -185,16 +185,18 @@ async def _test_combined(
         base=base or "",
         commit=commit,
         tests=task.body.tests,
-        work_paths=read_work_paths(context.space.refresh_view(), task),
+        work_paths=read_allowed_and_denied_globs(context.space.refresh_view(), task),
         report_globs=task.body.results,
         timeout_s=task.body.timeout_s or runner.DEFAULT_TEST_TIMEOUT_S,
     )
-    environments = sandbox_options.build_environments(context, task, directory)
+    environments = sandbox_options.build_environment_cache(context, task, directory)
     judge = TaskJudge(context.space, task.id, environments, plan, directory)
     test_runs: list[TestRun] = []
     try:
         if plan.tests:
-            test_env = await judge.find_environment(commit, await environments.prepare(plan.base))
+            test_env = await judge.find_test_environment(
+                commit, await environments.prepare(plan.base)
+            )
             case_store, checkout_dir = (
                 baselines.load_baseline(context.space, task.id),
                 os.path.join(directory, "candidate"),

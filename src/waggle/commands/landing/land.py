@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from waggle.commands import sandbox_options
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import sync_remotes
-from waggle.commands.landing.output import BranchShape, describe_branch, format_branch
+from waggle.commands.landing.background_sync import sync_and_get_next_delay
+from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.landing.pull_request_text import build_pull_request_text, summarize_tests
-from waggle.commands.landing.suites import open_tests, resolve_test_commands
+from waggle.commands.landing.suites import build_tests_and_run_baseline, resolve_test_commands
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.errors import WaggleError
@@ -27,14 +27,18 @@ from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.workqueue import landing_plan, saved_settings, status_cache
 from waggle.workqueue.git_policy import requires_signature
-from waggle.workqueue.landing import apply_git_policy, land_commits
-from waggle.workqueue.pull_request_branch import check_branch_name, find_own_branch, update_branch
+from waggle.workqueue.landing import land_commits, rewrite_with_hooks_and_signing
+from waggle.workqueue.pull_request_branch import (
+    require_overwritable_branch,
+    require_valid_branch_name,
+    update_and_push_branch,
+)
 from waggle.workqueue.snapshot import Snapshot
 from waggle.workqueue.target import Target, WorkSettings
 from waggle.worktree import commits
 
 
-def load_work_settings(context: Context) -> WorkSettings:
+def load_or_create_work_settings(context: Context) -> WorkSettings:
     """Return the settings of the last local worker, or derive and save the project's defaults."""
     return saved_settings.load_or_derive_settings(
         context.repository, context.environ, partial(resolve_test_commands, context)
@@ -43,7 +47,7 @@ def load_work_settings(context: Context) -> WorkSettings:
 
 def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
     """Rebuild `waggle/next` from the local log and return the snapshot."""
-    settings = load_work_settings(context)
+    settings = load_or_create_work_settings(context)
     return saved_settings.take_snapshot_with_required_tests(
         context.space,
         context.repository,
@@ -54,7 +58,7 @@ def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
     )
 
 
-@operation("next", example="waggle next", show=format_branch)
+@operation("next", example="waggle next", show=format_branch_status)
 def next_(
     context: Context,
     onto: Annotated[
@@ -67,7 +71,7 @@ def next_(
     The integration branch `waggle/next` is the target branch plus one commit for each accepted
     candidate.
     """
-    return describe_branch(context.space, refresh_queue_snapshot(context, onto or ""))
+    return build_branch_model(context.space, refresh_queue_snapshot(context, onto or ""))
 
 
 # --- landing -------------------------------------------------------------------------------------
@@ -150,15 +154,21 @@ def land(
     candidate or all of them are pushed to a new branch, and the text for a pull request is printed.
     """
     if as_ is not None:
-        check_branch_name(context.repository, as_)
-    sync_remotes(context, {})  # a candidate that was rejected on another device must not land
+        require_valid_branch_name(context.repository, as_)
+    sync_and_get_next_delay(
+        context, {}
+    )  # a candidate that was rejected on another device must not land
     if as_ is not None:
         return _push_branch(context, as_, what, run_hooks=not no_verify)
     snapshot = _take_tested_snapshot(context, what or "")
     if not snapshot.branch.commits:
         return _build_empty_report(snapshot)
-    commit = _move_target(
-        context, snapshot.target, snapshot.tip, load_work_settings(context), run_hooks=not no_verify
+    commit = _land_commits_on_target(
+        context,
+        snapshot.target,
+        snapshot.tip,
+        load_or_create_work_settings(context),
+        run_hooks=not no_verify,
     )
     status_cache.mark_branch_landed(context.repository.store_dir, commit)
     for candidate in snapshot.branch.candidates:
@@ -174,7 +184,7 @@ def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
         results=list(snapshot.branch.candidates),
         taken_back=snapshot.branch.reverted,
         signed=requires_signature(context.repository, context.environ),
-        tested=bool(load_work_settings(context).tests),
+        tested=bool(load_or_create_work_settings(context).tests),
     )
 
 
@@ -194,19 +204,19 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
 def _take_tested_snapshot(context: Context, onto: str) -> Snapshot:
     return landing_plan.take_tested_snapshot(
         refresh=partial(refresh_queue_snapshot, context, onto),
-        load_settings=partial(load_work_settings, context),
-        run_tests=partial(_run_tests, context),
-        sync=lambda: sync_remotes(context, {}),
+        load_settings=partial(load_or_create_work_settings, context),
+        run_tests=partial(_run_and_record_tests, context),
+        sync=lambda: sync_and_get_next_delay(context, {}),
     )
 
 
-def _run_tests(
+def _run_and_record_tests(
     context: Context, work_settings: WorkSettings, base: str, tip: str, candidates: Sequence[str]
 ) -> TreeCheck:
     """Test `tip` against `base`, and record and return the outcome."""
 
     async def test_tip() -> TreeCheck:
-        tests = await open_tests(context, work_settings, base, "land")
+        tests = await build_tests_and_run_baseline(context, work_settings, base, "land")
         return await tests.run_on_branch(base, tip)
 
     context.emit("testing", f"{format_count(len(candidates), 'candidate')} on the branch")
@@ -230,7 +240,7 @@ def _open_hook_environments(
     return environments, directory
 
 
-def _move_target(
+def _land_commits_on_target(
     context: Context, onto: Target, tip: str, work_settings: WorkSettings, *, run_hooks: bool = True
 ) -> str:
     environments, directory = _open_hook_environments(context, work_settings)
@@ -268,10 +278,10 @@ def land_race_candidate(context: Context, task: Task, candidate_id: str) -> Land
         race_base=task.body.base,
         head=before,
         settings=work_settings,
-        run_tests=partial(_run_tests, context),
+        run_tests=partial(_run_and_record_tests, context),
     )
     name = ref.removeprefix("refs/heads/")
-    commit = _move_target(
+    commit = _land_commits_on_target(
         context, Target(name=name, remote=None, ref=ref, commit=before), tip, work_settings
     )
     apply_shared_edits(context, candidate_id)
@@ -291,13 +301,19 @@ def _push_branch(context: Context, name: str, candidate: str | None, *, run_hook
         planned = _build_branch_report(context, snapshot)
     else:
         snapshot = refresh_queue_snapshot(context)
-        planned = _prepare_single_candidate(context, snapshot, context.resolve_candidate(candidate))
+        planned = _test_and_plan_single_landing(
+            context, snapshot, context.resolve_candidate(candidate)
+        )
     if planned.commit == snapshot.target.commit:
         return replace(_build_empty_report(snapshot), pushed=False)
-    branch = find_own_branch(repository, snapshot.target, name, planned.commit, context.environ)
-    environments, directory = _open_hook_environments(context, load_work_settings(context))
+    branch = require_overwritable_branch(
+        repository, snapshot.target, name, planned.commit, context.environ
+    )
+    environments, directory = _open_hook_environments(
+        context, load_or_create_work_settings(context)
+    )
     commit = context.run_async(
-        apply_git_policy(
+        rewrite_with_hooks_and_signing(
             environments.base_env,
             snapshot.target.commit,
             planned.commit,
@@ -312,21 +328,21 @@ def _push_branch(context: Context, name: str, candidate: str | None, *, run_hook
     text = build_pull_request_text(
         context, snapshot.queue, planned.results, planned.taken_back, summary
     )
-    update_branch(repository, branch, commit, context.environ)
+    update_and_push_branch(repository, branch, commit, context.environ)
     return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
 
 
-def _prepare_single_candidate(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
+def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
     """Describe landing only `candidate` and its dependencies, once that tree is tested."""
     if candidate in snapshot.branch.landed:
         return _build_empty_report(snapshot)
-    plan = landing_plan.plan_single_candidate(
+    plan = landing_plan.plan_and_test_candidate_landing(
         context.space,
         context.repository,
         snapshot,
         candidate,
-        load_work_settings(context),
-        partial(_run_tests, context),
+        load_or_create_work_settings(context),
+        partial(_run_and_record_tests, context),
     )
     return replace(
         _build_branch_report(context, snapshot),

@@ -91,14 +91,14 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """The last commit of `waggle/review`."""
 
 
-def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
+def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     """Describe the branches and tasks of `snapshot` for text and JSON output."""
     queue, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
     placed = [queue.candidates[candidate].task for candidate in branch.candidates]
-    results = [_describe_task(space, snapshot, task, placed) for task in placed]
+    results = [_build_task_status_model(space, snapshot, task, placed) for task in placed]
     counts = Counter[str](task.state for task in scheduled.values())
     unfinished = [
-        _describe_task(space, snapshot, task.task, placed)
+        _build_task_status_model(space, snapshot, task.task, placed)
         for task in scheduled.values()
         if task.state not in {"done", "dropped"}
     ]
@@ -110,7 +110,7 @@ def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         onto=snapshot.target.name,
         base=snapshot.target.commit,
         tip=snapshot.tip,
-        tested=snapshot.is_tested,
+        tested=snapshot.has_passing_tip,
         results=results,
         taken_back=list(branch.reverted),
         unfit=_list_conflicting_candidates(snapshot),
@@ -126,7 +126,7 @@ def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     )
 
 
-def _describe_task(
+def _build_task_status_model(
     space: LocalSpace, snapshot: Snapshot, task: str, placed: Sequence[str]
 ) -> TaskStanding:
     queue, scheduled = snapshot.queue, snapshot.tasks[task]
@@ -135,7 +135,7 @@ def _describe_task(
     if scheduled.state == "running":
         reason = format_writer(reason, space.replica)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
-        reason = f"retrying at {format_local_time(scheduled.ready_ms)}: {reason}"
+        reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
     elif scheduled.state == "waiting" and not reason:
         titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]
         reason = f"for {format_truncated_list(titles, 3)}"
@@ -183,7 +183,7 @@ def list_unfinished_tasks(branch: BranchShape) -> list[tuple[TaskStanding, NotFi
     ]
 
 
-def format_branch(branch: BranchShape) -> Iterator[str]:
+def format_branch_status(branch: BranchShape) -> Iterator[str]:
     """Yield what would land, what waits for approval, and every other open task once."""
     yield from _format_integration_branch(branch)
     yield from _format_review_branch(branch)
@@ -204,7 +204,7 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     shown = [
         task
         for task in branch.results
-        if task.task in latest or verdict_text.format_caveat(task.verdict)
+        if task.task in latest or verdict_text.format_unverified_warning(task.verdict)
     ]
     for task in shown:
         yield _format_candidate(task)
@@ -243,7 +243,7 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         yield f"{len(branch.held)} finished and held"
     for task in branch.in_review:
         yield _format_candidate(task)
-        yield from verdict_text.format_with_reason("      needs review", task.why)
+        yield from verdict_text.format_heading_with_reason("      needs review", task.why)
         if task.verdict and not task.verdict.awaits_review:  # A policy requires it, not the tests.
             yield from _format_accepted_verdict(task.verdict)
         else:
@@ -259,7 +259,8 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
     if branch.in_review:
         candidates = [task.result or "" for task in branch.in_review]
         yield f"read the changed tests: `waggle show {shorten_id(candidates[0])}`"
-        yield f"approve all: `{verdict_text.format_approve_command(candidates)}`"
+        label = "approve all" if len(candidates) > 1 else "approve it"
+        yield f"{label}: `{verdict_text.format_approve_command(candidates)}`"
 
 
 def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
@@ -276,7 +277,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
             yield heading
             yield from verdict_text.format_question(task.task, task.why)
             continue
-        yield from verdict_text.format_with_reason(heading, task.why)
+        yield from verdict_text.format_heading_with_reason(heading, task.why)
         if conflicting is not None and not task.why.endswith(conflicting.why):
             yield (
                 f"  {shorten_id(conflicting.result)} cannot be merged: "

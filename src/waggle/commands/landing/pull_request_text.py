@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from waggle.commands.context import Context
 from waggle.log.entry import format_writer
-from waggle.ranking.verdicts import NAMES_MAX, format_verdict, list_evidence
+from waggle.ranking.verdicts import NAMES_MAX, format_verdict, iter_evidence_lines
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue import leaderboard
 from waggle.workqueue.model import QueuedCandidate, QueueState
@@ -63,7 +63,10 @@ def _describe_candidate(context: Context, candidate: QueuedCandidate) -> Iterato
         yield "\n".join(f"> {escape_markdown(line)}" for line in task.body.prompt.splitlines())
     facts = ["verdict: none recorded"]
     if candidate.verdict is not None:
-        facts = [f"verdict: {format_verdict(candidate.verdict)}", *list_evidence(candidate.verdict)]
+        facts = [
+            f"verdict: {format_verdict(candidate.verdict)}",
+            *iter_evidence_lines(candidate.verdict),
+        ]
     if candidate.approved or candidate.rejected:
         facts.append(f"{'approved' if candidate.approved else 'rejected'} by the operator")
     elif candidate.awaits_review:

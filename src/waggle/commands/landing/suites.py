@@ -29,7 +29,7 @@ def build_tests(
     return build_queue_tests(context.space, test_env, settings, directory, on_setup)
 
 
-async def open_tests(
+async def build_tests_and_run_baseline(
     context: Context, settings: WorkSettings, target_commit: str, name: str
 ) -> QueueTests:
     """Return the tests that `settings` names, after a baseline run on `target_commit`.
@@ -44,5 +44,5 @@ async def open_tests(
         settings,
         directory,
     )
-    context.space.append(Draft(body=await tests.set_baseline(target_commit)), context.agent)
+    context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests

@@ -290,10 +290,10 @@ def release(
     your claim on a task, use `waggle task release` instead.
     """
     operator_key.load_private_key(context.environ, context.ask_secret)
-    written, key = context.previous_write, context.get_journal_key()
+    written, key = context.earlier_write_with_same_key, context.get_stored_idempotency_key()
     if written is None:
         written = context.space.release_quarantined(id_.lower())
         if key is not None:  # The entry already has its own key.
-            context.space.journal.record_key(context.space.name, key, written)
+            context.space.journal.record_idempotency_key(context.space.name, key, written)
     context.space.commit_journal()
     return LetGo(entry=written.id, durable=Durable(frame=True))

@@ -85,7 +85,7 @@ def stats(context: Context) -> Stats:
         ),
         (
             "tasks taken by two",
-            count_double_claims(events),
+            count_double_and_total_claims(events),
             "`waggle task take --exclusive` asks the ledger",
         ),
         (
@@ -146,7 +146,7 @@ def _sum_counts(*parts: tuple[int, int]) -> tuple[int, int]:
     return sum(part[0] for part in parts), sum(part[1] for part in parts)
 
 
-def count_double_claims(events: Iterable[_LogEvent]) -> tuple[int, int]:
+def count_double_and_total_claims(events: Iterable[_LogEvent]) -> tuple[int, int]:
     """Return the number of claims on tasks that another device held, and of all claims.
 
     Two agents on one device never hold the same task, because the second yields immediately.

@@ -59,7 +59,7 @@ class Left(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _open_heartbeats(context: Context) -> HeartbeatStore:
+def _open_heartbeat_store(context: Context) -> HeartbeatStore:
     return HeartbeatStore(context.space.store_dir, context.space.name)
 
 
@@ -70,7 +70,7 @@ def _format_expiry(heartbeat: Heartbeat) -> str:
 def _append_join(context: Context, body: Join) -> tuple[str, Join, RenewalResult]:
     """Append a join entry; return its id, its body and the accompanying heartbeat."""
     written, body = context.append(body)
-    renewed = _open_heartbeats(context).renew_membership(
+    renewed = _open_heartbeat_store(context).renew_membership(
         context.space.replica, context.agent.name, context.runtime.now_ms(), lease=body.lease
     )
     assert renewed is not None  # noqa: S101 - always succeeds with a lease
@@ -164,7 +164,11 @@ def heartbeat(
     """
     note = None if note is None else _validate_note(context, note)
     doing = context.resolve_task(doing).id if doing else doing
-    heartbeats, replica, name = _open_heartbeats(context), context.space.replica, context.agent.name
+    heartbeats, replica, name = (
+        _open_heartbeat_store(context),
+        context.space.replica,
+        context.agent.name,
+    )
     now_ms, joined = context.runtime.now_ms(), None
     renewed = heartbeats.renew_membership(replica, name, now_ms, note=note, doing=doing)
     if renewed is None:
@@ -244,6 +248,6 @@ def leave(context: Context, *, reason: ReasonOpt = "") -> Left:
         )
     written, _ = context.append(Leave(reason=reason))
     if written.fresh:
-        _open_heartbeats(context).remove_agent(space.replica, name, context.runtime.now_ms())
+        _open_heartbeat_store(context).remove_agent(space.replica, name, context.runtime.now_ms())
         wakeup.wake_daemon(space.store_dir)
     return Left(leave=written.id, agent=name)

@@ -183,7 +183,7 @@ class Decreed(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _resolve_replica(context: Context, text: str) -> str:
+def _resolve_replica_id(context: Context, text: str) -> str:
     """Return a replica's full id. An unknown replica must be specified in full."""
     prefix = text.lower()
     if is_replica_id(prefix):
@@ -201,7 +201,7 @@ def _resolve_replica(context: Context, text: str) -> str:
     return require_unique_match(prefix, matches, "replica", hint)
 
 
-def _resolve_entry(context: Context, replica: str, text: str) -> str:
+def _resolve_entry_id(context: Context, replica: str, text: str) -> str:
     """Return the full id of an entry in any of a log's histories."""
     prefix = normalize_id_prefix(text)
     matches = {
@@ -226,9 +226,9 @@ def _record_trust_decision(
     """Sign and append a trust decision. `include_operator` also trusts the device's operator."""
     space = context.space
     key = context.load_operator_key()
-    replica = _resolve_replica(context, replica)
+    replica = _resolve_replica_id(context, replica)
     if "entry" in extra_fields:
-        extra_fields["entry"] = _resolve_entry(context, replica, str(extra_fields["entry"]))
+        extra_fields["entry"] = _resolve_entry_id(context, replica, str(extra_fields["entry"]))
     fields: dict[str, Any] = {
         "replica": replica,
         "reason": reason,
@@ -241,11 +241,12 @@ def _record_trust_decision(
     unsigned = [kind(**{**fields, **extra_fields})]
     if include_operator:
         unsigned.append(
-            Hear(**fields, signer=trust.get_first_signer(space.refresh_view(), replica))
+            Hear(**fields, signer=trust.get_device_operator_key(space.refresh_view(), replica))
         )
     try:
         body, *extra_bodies = [
-            statements.sign_statement(key, item, item.said(space.name)) for item in unsigned
+            statements.sign_statement(key, item, item.get_bytes_to_sign(space.name))
+            for item in unsigned
         ]
     except UnicodeEncodeError as error:
         raise WaggleError(

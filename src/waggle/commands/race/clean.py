@@ -44,7 +44,7 @@ def _format_cleaned(result: Cleaned) -> Iterator[str]:
     if result.given:
         yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
         return
-    yield from _format_races(result.races)
+    yield from _format_race_disk_usage(result.races)
     if result.free:
         yield (
             f"`waggle clean --yes` frees {format_size(result.free)} and keeps candidates and votes"
@@ -70,7 +70,7 @@ def clean(
         cutoff_ms = context.runtime.now_ms() - older * DAY_MS
         leftovers = [race for race in leftovers if race.modified_ms < cutoff_ms]
     deletable = [race for race in leftovers if race.keep_reason is None]
-    table = "\n".join(_format_races([_build_leftover_model(race) for race in leftovers]))
+    table = "\n".join(_format_race_disk_usage([_build_leftover_model(race) for race in leftovers]))
     free = sum(race.size for race in deletable)
     confirmed = bool(deletable) and (
         yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
@@ -92,7 +92,7 @@ def _build_leftover_model(leftover: RaceDiskUsage) -> LeftShape:
     )
 
 
-def _format_races(races: list[LeftShape]) -> Iterator[str]:
+def _format_race_disk_usage(races: list[LeftShape]) -> Iterator[str]:
     for race in races:
         kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
         yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"

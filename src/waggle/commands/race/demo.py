@@ -86,10 +86,10 @@ class PhaseAnnouncer:
 
     def forward_event(self, event: Event) -> None:
         """Pass on `event`, after the heading of the phase that it starts."""
-        self.announce(_PHASE_BY_EVENT.get(event.event, 0), event.task)
+        self.emit_phase_heading(_PHASE_BY_EVENT.get(event.event, 0), event.task)
         self.on_event(event)
 
-    def announce(self, phase: int, task: str) -> None:
+    def emit_phase_heading(self, phase: int, task: str) -> None:
         """Emit the heading of `phase`, counted from 1, unless it has already started."""
         if phase > self.current_phase:
             self.current_phase = phase
@@ -112,7 +112,7 @@ def _find_examples_dir() -> str:
     return os.path.abspath(examples)
 
 
-def _create_project(examples: str, directory: str) -> str:
+def _create_buggy_repository(examples: str, directory: str) -> str:
     """Create a new repository with the buggy project and return its path."""
     project = os.path.join(directory, "ferry")
     shutil.copytree(
@@ -159,7 +159,9 @@ def _format_demo(result: DemoResult) -> Iterator[str]:
         yield ""
         yield "Several changes passed every test, so waggle found inputs on which they differ"
         yield "and asked which result is right. A script answered here; normally you do."
-        yield from (f"  {_format_question(question)}" for question in result.race.questions)
+        yield from (
+            f"  {_format_answer_and_dissenters(question)}" for question in result.race.questions
+        )
     yield ""
     if result.winner is None:
         yield "No change passed, so nothing was applied. Try a larger --seconds."
@@ -215,7 +217,7 @@ def _explain_loss(candidate: CandidateShape) -> str:
     return format_label(candidate.verdict) if candidate.verdict else "not tested"
 
 
-def _format_question(question: QuestionShape) -> str:
+def _format_answer_and_dissenters(question: QuestionShape) -> str:
     """Return the right value of a call, and which agents' candidates return another."""
     if question.answer is None:
         return sanitize_line(f"{question.call} was not answered")
@@ -250,7 +252,7 @@ def demo(
 
     Races real program-repair agents on a small project with real bugs. It takes about a minute.
     """
-    demo_context, request = prepare_demo(context, folder, seed, seconds)
+    demo_context, request = create_demo_project_and_request(context, folder, seed, seconds)
     request = replace(request, judge=_build_judge_command(_find_examples_dir()))
     phases = PhaseAnnouncer(context.on_event)
     demo_context.on_event = phases.forward_event
@@ -258,7 +260,7 @@ def demo(
         result = race(demo_context, request)
         if not isinstance(result, RaceResult):
             raise TypeError("expected a RaceResult")
-        phases.announce(len(PHASES), result.task)
+        phases.emit_phase_heading(len(PHASES), result.task)
         applied = _apply_winner(demo_context, result)
     finally:
         demo_context.close()
@@ -276,14 +278,14 @@ def demo(
     )
 
 
-def prepare_demo(
+def create_demo_project_and_request(
     context: Context, directory: str | None, seed: int = SEED, seconds: float = BUDGET_S
 ) -> tuple[Context, RaceRequest]:
     """Create the buggy project; return a context for it and the race request."""
     examples = _find_examples_dir()
     directory = directory or tempfile.mkdtemp(prefix="waggle-demo-")
     os.makedirs(directory, exist_ok=True)
-    project = _create_project(examples, directory)
+    project = _create_buggy_repository(examples, directory)
     demo_context = Context(
         cwd=project,
         environ={

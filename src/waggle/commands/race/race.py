@@ -21,8 +21,8 @@ from waggle.commands.race.output import MAX_RANKS_SHOWN, RaceResult, RunShape, f
 from waggle.commands.race.request import (
     RaceRequest,
     create_race,
+    find_race_to_resume_and_add_agents,
     merge_saved_request,
-    prepare_resume,
     require_runnable_agent,
     save_request,
 )
@@ -60,12 +60,12 @@ class ClientList(Struct, frozen=True, kw_only=True):
     agents: list[ClientInfo]
 
 
-def _build_race_result(
+def _conclude_race(
     context: Context, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
 ) -> RaceResult:
     """Return the result of a race. If it has no winner and no pending run, release its task."""
     outcome = leaderboard.rank_candidates(context.space, task.id)
-    choice = choose.build_choice(context, task, outcome)
+    choice = choose.build_ranking_model(context, task, outcome)
     finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     winner = outcome.winner
     if winner is not None:
@@ -108,7 +108,7 @@ def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]
     sizes = {}
     for place in outcome.places[:MAX_RANKS_SHOWN]:
         candidate = place.candidate
-        if candidate.commit and context.space.objects.is_readable(candidate.commit):
+        if candidate.commit and context.space.objects.is_object_readable(candidate.commit):
             sizes[candidate.id] = format_change_size(
                 context.repository, candidate.base, candidate.commit
             )
@@ -133,7 +133,7 @@ def _build_run_model(run: Run) -> RunShape:
     )
 
 
-def _is_successful(result: RaceResult) -> bool:
+def _has_no_failures(result: RaceResult) -> bool:
     """Return whether nothing failed, which also holds for a race without tests."""
     winner = result.winner
     return winner is not None and not winner.checks["failed"] and not result.unfinished
@@ -159,7 +159,7 @@ def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
     writes=True,
     status=lambda result: (
         0
-        if isinstance(result, ClientList) or (_is_successful(result) and not result.not_landed)
+        if isinstance(result, ClientList) or (_has_no_failures(result) and not result.not_landed)
         else EXIT_FAILED
     ),
     race_refusal="an agent in a race cannot start another race",
@@ -174,8 +174,8 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if request.judge:
         require_runnable_agent(context, [request.judge])
     ensure_store(context)
-    is_new = not (request.resume or request.task or context.previous_write)
-    resumed_task = prepare_resume(context, request) if request.resume else None
+    is_new = not (request.resume or request.task or context.earlier_write_with_same_key)
+    resumed_task = find_race_to_resume_and_add_agents(context, request) if request.resume else None
     if resumed_task is not None:
         request = merge_saved_request(context, resumed_task, request)
     environments = build_race_environments(context, request)
@@ -191,7 +191,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
         raise
     questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
     running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
-    result = _build_race_result(context, task, touched, running_race, questions)
+    result = _conclude_race(context, task, touched, running_race, questions)
     return _land_winner(context, task, result) if request.land else result
 
 

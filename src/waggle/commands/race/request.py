@@ -33,7 +33,7 @@ from waggle.ranking.rules import DEFAULT_RULE
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.space import Draft
 from waggle.state.runs import list_runs
-from waggle.state.tasks import Task, TaskAdd, read_work_paths
+from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
 from waggle.testrunner import baselines
 from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
@@ -126,7 +126,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if request.task:
         task = run_planning.require_raceable_task(context.space, context.resolve_task(request.task))
         leaderboard.require_base_commit(context.space, task)
-        return _race_existing_task(context, task, request)
+        return _plan_runs_on_existing_task(context, task, request)
     prompt = context.expand_file_argument(request.prompt or "")
     title = next((row for row in prompt.splitlines() if row.strip()), "a task").strip()[:200]
     full_prompt = "" if title == prompt else prompt
@@ -149,9 +149,12 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
     if body.base is None:
-        commits.resolve_head_commit(context.current_repository)  # Raises a helpful error.
+        commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body.base, request)
-    content, key = prompts.build_prompt_attachment(full_prompt), context.get_journal_key()
+    content, key = (
+        prompts.build_prompt_attachment(full_prompt),
+        context.get_stored_idempotency_key(),
+    )
     task = context.resolve_task(
         run_planning.create_race_task(
             context.space, body, agents, context.agent, key=key, content=content
@@ -161,23 +164,23 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     return task
 
 
-def _race_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
+def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
     """Plan runs on an existing task, applying any new options from `request`.
 
     If the request is rejected, nothing is appended.
     """
     merged_body = _merge_task_options(context, task, request)
     agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
-    old_work_paths = read_work_paths(context.space.refresh_view(), task)
+    old_work_paths = read_allowed_and_denied_globs(context.space.refresh_view(), task)
     if merged_body != task.body or request.work or request.protect:
         task = msgspec.structs.replace(task, body=merged_body)
-        body = edit.build_task_bounds(
+        body = edit.build_work_and_protect_entry(
             context, task, old_work_paths, work=request.work, protect=request.protect
         )
         context.space.append(Draft(body=body), context.agent)
     if agents:
-        run_planning.plan_runs(
-            context.space, task.id, agents, context.agent, context.get_journal_key()
+        run_planning.plan_runs_and_claim_task(
+            context.space, task.id, agents, context.agent, context.get_stored_idempotency_key()
         )
     return task
 
@@ -238,10 +241,10 @@ def _plan_agent_commands(context: Context, base: str | None, request: RaceReques
     agent_paths = {
         os.path.realpath(word) for spec in specs for word in spec.split() if os.path.isabs(word)
     }
-    root = os.path.realpath(context.current_repository.work_tree or context.cwd)
+    root = os.path.realpath(context.cwd_repository.work_tree or context.cwd)
     changed = [
         path
-        for path in commits.list_uncommitted_paths(context.current_repository)
+        for path in commits.list_uncommitted_paths(context.cwd_repository)
         if (full_path := os.path.join(root, path.rstrip(os.sep))) not in agent_paths
         and not is_package_environment(full_path)  # Agents do get virtual environments.
     ]
@@ -303,12 +306,12 @@ def _find_program_file(context: Context, program: str) -> str | None:
     """Return the file at `program`, relative to the current directory or the repository root."""
     paths = (
         os.path.join(parent, program)
-        for parent in (context.cwd, context.current_repository.work_tree or context.cwd)
+        for parent in (context.cwd, context.cwd_repository.work_tree or context.cwd)
     )
     return next(filter(os.path.isfile, paths), None)
 
 
-def prepare_resume(context: Context, request: RaceRequest) -> Task:
+def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -> Task:
     """Return the task of the race to resume, and add any newly specified agents to it."""
     if request.task:
         task = context.resolve_task(request.task)
@@ -328,7 +331,7 @@ def prepare_resume(context: Context, request: RaceRequest) -> Task:
     with race_status.lock_race(
         context.space, task.id
     ):  # Do not plan runs while the race is running.
-        return _race_existing_task(context, task, request)
+        return _plan_runs_on_existing_task(context, task, request)
 
 
 def save_request(context: Context, task: Task, request: RaceRequest) -> None:

@@ -79,11 +79,11 @@ def stop(
             f"no race for task {shorten_id(race_task.id)} is running on this device"
         )
     if agent is None:
-        context.run_async(_request_stop(context, race_task, stop_requests.ALL_RUNS))
+        context.run_async(_stop_race_and_wait(context, race_task, stop_requests.ALL_RUNS))
         return StoppedRace(task=race_task.id, agent=None, status=None, candidate=None)
     run = _find_agent_run(context, race_task, agent)
     if run.is_pending:
-        context.run_async(_request_stop(context, race_task, run.slot))
+        context.run_async(_stop_race_and_wait(context, race_task, run.slot))
         run = _find_agent_run(context, race_task, agent)
     if run.is_pending:
         raise WaggleError(
@@ -134,10 +134,10 @@ def _find_agent_run(context: Context, task: Task, agent: str) -> Run:
     )
 
 
-async def _request_stop(context: Context, task: Task, slot: int) -> None:
+async def _stop_race_and_wait(context: Context, task: Task, slot: int) -> None:
     """Ask a race to stop and wait for it; raise `busy` if it does not respond."""
     space, loop = context.space, asyncio.get_running_loop()
-    request_path = stop_requests.send_request(space, task.id, "stop", slot)
+    request_path = stop_requests.write_request_file(space, task.id, "stop", slot)
     deadline = loop.time() + RESPONSE_TIMEOUT_S
     while race_status.is_race_running(space, task.id):
         if slot != stop_requests.ALL_RUNS:
@@ -153,4 +153,4 @@ async def _request_stop(context: Context, task: Task, slot: int) -> None:
             )
         await asyncio.sleep(POLL_INTERVAL_S)
     # Clear the request in case the race exited without reading it.
-    stop_requests.take_requests(space, task.id)
+    stop_requests.pop_pending_requests(space, task.id)

@@ -10,7 +10,12 @@ from typing import Annotated
 from waggle.agents import clients
 from waggle.agents.event_log import read_events
 from waggle.agents.timeline import build_timeline
-from waggle.agents.transcript_render import Passage, PassageKind, parse_passages, select_passages
+from waggle.agents.transcript_render import (
+    Passage,
+    PassageKind,
+    parse_passages,
+    select_transcript_page,
+)
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
@@ -127,7 +132,7 @@ def transcript(
         raise WaggleError(
             "usage", "no agent was specified", "For example: `waggle transcript claude`."
         )
-    run_task, run = _find_run(context, task, agent)
+    run_task, run = _find_task_and_run(context, task, agent)
     command = clients.resolve_logged_spec(run.command)
     log = context.space.get_run_path(run_task.id, f"{run.label}.log")
     now_ms = context.runtime.now_ms()
@@ -137,7 +142,7 @@ def transcript(
         lambda: datetime.fromtimestamp(now_ms / 1000).astimezone(),
         context.repository.work_tree or "",
     )
-    page = select_passages(passages, limit, from_, find)
+    page = select_transcript_page(passages, limit, from_, find)
     return Transcript(
         task=run_task.id,
         title=run_task.body.title,
@@ -162,13 +167,13 @@ def _measure_elapsed_ms(context: Context, task: str, run: Run, now_ms: int) -> i
     """Return how long an unfinished run has been working, or None if that was not recorded."""
     events = [event for event in read_events(context.space, task) if event.slot == run.slot]
     timeline = build_timeline(events, now_ms)
-    intervals = timeline.lanes[0].work_phases if timeline and timeline.lanes else ()
+    intervals = timeline.lanes[0].agent_running_phases if timeline and timeline.lanes else ()
     if not intervals:
         return None
     return sum((phase.end_ms or now_ms) - phase.begin_ms for phase in intervals)
 
 
-def _find_run(context: Context, task: str | None, agent: str) -> tuple[Task, Run]:
+def _find_task_and_run(context: Context, task: str | None, agent: str) -> tuple[Task, Run]:
     """Return the task and run that the arguments identify; raise `not_found`."""
     db, replica = context.space.refresh_view(), context.space.replica
     if task is not None or context.environ.get("WAGGLE_TASK"):

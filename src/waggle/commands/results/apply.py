@@ -173,7 +173,7 @@ def resolve_candidate_revision(context: Context, candidate: Standing) -> str | N
     """
     if candidate.commit or not isinstance(msgspec.json.decode(candidate.content), list):
         return candidate.commit
-    directory = context.space.updater.reader.find_content_tree(
+    directory = context.space.updater.reader.find_entry_files_revision(
         get_writer_replica(candidate.author), candidate.at
     )
     if directory is None:
@@ -309,7 +309,7 @@ def apply(
     )
     closing_entry = None if outcome.record is None else _close_race_task(context, task, selected.id)
     if closing_entry is not None and outcome.record is not None:
-        undo_log.record_closing_entry(outcome.record, closing_entry)
+        undo_log.record_task_done_entry(outcome.record, closing_entry)
     return AppliedShape(
         task=task,
         candidate=selected.id,
@@ -373,7 +373,7 @@ def _close_race_task(context: Context, task: str, candidate: str) -> str | None:
     """Mark a local race's task as done and return the entry id. Skip other devices' tasks."""
     db, replica = context.space.refresh_view(), context.space.replica
     race_task = tasks.find_task(db, task)
-    is_local_race = context.owns_task(race_task) and list_runs(db, task, replica)
+    is_local_race = context.is_task_from_this_device(race_task) and list_runs(db, task, replica)
     if not is_local_race or race_task.state != "open":
         return None
     task_done(context, task, result=candidate)
@@ -385,7 +385,7 @@ def _undo_apply(context: Context, task: str | None) -> AppliedShape:
         context.resolve_task_or_candidate(task, newest=True) if task else (None, None)
     )
     with undo_log.lock_undo_log(context.repository) as directory:
-        record_path = undo_log.find_latest_record(
+        record_path = undo_log.find_latest_record_dir(
             directory, resolved_task.id if resolved_task else None, candidate_id
         )
         if record_path is None:

@@ -14,18 +14,18 @@ from waggle.commands.results import last_shown, lookup
 from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.choose import (
     Ruled,
-    find_landed_rival,
-    format_landed_rival,
+    find_other_landed_candidate,
+    format_already_landed_warning,
     sign_ruling,
 )
-from waggle.commands.status_refresh import refresh_snapshot, take_snapshot
-from waggle.commands.verdict_text import format_with_reason
+from waggle.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
+from waggle.commands.verdict_text import format_heading_with_reason
 from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.ranking import candidates, rulings
 from waggle.ranking.rulings import Rejection
 from waggle.ranking.verdicts import Verdict
-from waggle.state.fields import get_result_candidate
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.task_entries import TaskEdit
 from waggle.state.tasks import read_task_fields
 from waggle.utils.model import Model
@@ -60,10 +60,14 @@ class Decision(Model, frozen=True, kw_only=True):
     """Another candidate of the task that has landed, and stays until it is rejected."""
 
 
-def _describe_decision(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
+def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
     summary = lookup.load_candidate(context, candidate)
     task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
-    queued = snapshot.tasks.get(task.id) if snapshot and _is_queued(context, candidate) else None
+    queued = (
+        snapshot.tasks.get(task.id)
+        if snapshot and _is_from_queue_worker(context, candidate)
+        else None
+    )
     return Decision(
         candidate=candidate,
         task=task.id,
@@ -73,18 +77,17 @@ def _describe_decision(context: Context, candidate: str, snapshot: Snapshot | No
         state=queued.state if queued else None,
         why=queued.reason if queued else "",
         waits_for=queued.waits_for if queued else (),
-        landed=find_landed_rival(context, task.id, candidate),
+        landed=find_other_landed_candidate(context, task.id, candidate),
     )
 
 
 def _format_decision(verb: str, decision: Decision) -> str:
     task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
-    return (
-        f"{verb} {shorten_id(decision.candidate)} by {sanitize_line(decision.agent, 40)} for {task}"
-    )
+    author = sanitize_line(decision.agent, 40)
+    return f"{verb} {shorten_id(decision.candidate)} (from {author}) for {task}"
 
 
-def _is_queued(context: Context, candidate: str) -> bool:
+def _is_from_queue_worker(context: Context, candidate: str) -> bool:
     """Return whether a queue worker produced `candidate`."""
     return bool(candidates.get_origin(context.space.refresh_view(), candidate).worked)
 
@@ -108,7 +111,7 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
     for decision in result.approved:
         yield _format_decision("approved", decision)
         if decision.landed:
-            yield f"  {format_landed_rival(decision.landed)}"
+            yield f"  {format_already_landed_warning(decision.landed)}"
         if decision.state == "waiting" and decision.waits_for:
             yield (
                 "  waiting for task "
@@ -116,7 +119,7 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
             )
         elif decision.state not in {None, "done"}:
             heading = f"  not on waggle/next; its task is {decision.state}"
-            yield from format_with_reason(heading, decision.why)
+            yield from format_heading_with_reason(heading, decision.why)
     if all(decision.state is None for decision in result.approved):
         return
     if result.released:
@@ -155,7 +158,7 @@ def approve(
             "Run `waggle next` to see the candidates in review.",
         )
     key = context.load_operator_key()
-    chosen, before = _resolve_approvals(context, result)
+    chosen, before = _resolve_candidates_to_approve(context, result)
     bodies = [
         sign_ruling(context, key, task, candidate, reason) for task, candidate in chosen.items()
     ]
@@ -164,7 +167,7 @@ def approve(
     for task, candidate in chosen.items():
         last_shown.record_leader(context, task, candidate)
     after = refresh_snapshot(context)
-    decisions = [_describe_decision(context, candidate, after) for candidate in chosen.values()]
+    decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
     return Approvals(
         ruling=written.id,
         task=decisions[0].task,
@@ -173,13 +176,13 @@ def approve(
         landed=decisions[0].landed,
         durable=Durable(frame=True),
         approved=decisions,
-        released=_list_released_tasks(before, after, chosen) if before and after else [],
+        released=_list_held_tasks_now_done(before, after, chosen) if before and after else [],
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.branch.candidates) if after else 0,
     )
 
 
-def _resolve_approvals(
+def _resolve_candidates_to_approve(
     context: Context, names: Sequence[str]
 ) -> tuple[dict[str, str], Snapshot | None]:
     """Return the candidate to approve for each task, and a snapshot if the queue is involved."""
@@ -188,11 +191,13 @@ def _resolve_approvals(
     for name in names:
         task, candidate = context.resolve_task_or_candidate(name)
         ballot = leaderboard.load_ballot(context.space, task.id)
-        if snapshot is None and any(_is_queued(context, entry.id) for entry in ballot.candidates):
-            snapshot = take_snapshot(context)
-        candidate = candidate or _find_in_review(context, task.id, snapshot)
+        if snapshot is None and any(
+            _is_from_queue_worker(context, entry.id) for entry in ballot.candidates
+        ):
+            snapshot = rebuild_queue_snapshot(context)
+        candidate = candidate or _find_candidate_in_review(context, task.id, snapshot)
         if snapshot is not None:
-            _refuse_outdated(snapshot, candidate)
+            _require_up_to_date_candidate(snapshot, candidate)
         if chosen.setdefault(task.id, candidate) != candidate:
             raise WaggleError(
                 "invalid",
@@ -203,7 +208,7 @@ def _resolve_approvals(
     return chosen, snapshot
 
 
-def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
+def _find_candidate_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
     """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
     ballot = leaderboard.load_ballot(context.space, task)
     if snapshot is not None and task in snapshot.tasks:
@@ -211,7 +216,7 @@ def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> s
         current = queued.get(snapshot.tasks[task].candidate or "")
         if current is not None and current.awaits_review:
             return current.id
-        if current is None:  # It may conflict, which `_refuse_outdated` explains.
+        if current is None:  # It may conflict, which `_require_up_to_date_candidate` explains.
             waiting = [
                 candidate
                 for candidate in queued.values()
@@ -223,7 +228,7 @@ def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> s
         candidate.id
         for candidate in ballot.current
         if candidate.verdict and candidate.verdict.awaits_review and candidate.rejected is None
-        if not candidate.ruled and not _is_queued(context, candidate.id)
+        if not candidate.ruled and not _is_from_queue_worker(context, candidate.id)
     ]
     if len(in_review) == 1:
         return in_review[0]
@@ -240,7 +245,7 @@ def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> s
     )
 
 
-def _refuse_outdated(snapshot: Snapshot, candidate: str) -> None:
+def _require_up_to_date_candidate(snapshot: Snapshot, candidate: str) -> None:
     """Raise `invalid` if `candidate` conflicts with accepted work or has been rebased."""
     queue = snapshot.queue
     queued = queue.candidates.get(candidate)
@@ -276,7 +281,9 @@ def _refuse_outdated(snapshot: Snapshot, candidate: str) -> None:
     )
 
 
-def _list_released_tasks(before: Snapshot, after: Snapshot, approved: Collection[str]) -> list[str]:
+def _list_held_tasks_now_done(
+    before: Snapshot, after: Snapshot, approved: Collection[str]
+) -> list[str]:
     """Return the tasks that were held in `before` and are done in `after`."""
     return [
         task
@@ -304,14 +311,14 @@ class Rejected(Model, frozen=True, kw_only=True):
 def _format_rejections(result: Rejected) -> Iterator[str]:
     for decision in result.rejected:
         yield _format_decision("rejected", decision)
-        yield f"  {_format_consequence(decision, result.instead)}"
+        yield f"  {_format_task_after_rejection(decision, result.instead)}"
     if result.landed:
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
         yield f"`waggle land` will revert {names} on the target branch"
     yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
 
 
-def _format_consequence(decision: Decision, instead: Mapping[str, str | None]) -> str:
+def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str | None]) -> str:
     """Describe what happens to the task of a rejected candidate."""
     if decision.state == "failed":
         edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
@@ -349,7 +356,7 @@ def reject(
             "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
         )
     bodies = []
-    for candidate in dict.fromkeys(_resolve_rejection(context, name) for name in results):
+    for candidate in dict.fromkeys(_resolve_candidate_to_reject(context, name) for name in results):
         task = candidates.get_task_id(space.refresh_view(), candidate)
         timestamp = space.next_decision_time(
             rulings.get_latest_decision_time(space.refresh_view(), task)
@@ -357,7 +364,9 @@ def reject(
         unsigned = Rejection(
             task=task, candidate=candidate, reason=reason, made=timestamp, operator="", signature=""
         )
-        bodies.append(statements.sign_statement(key, unsigned, unsigned.said(space.name)))
+        bodies.append(
+            statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
+        )
     rejected, task_ids = {body.candidate for body in bodies}, {body.task for body in bodies}
     reopened = [
         _build_reopen_edit(space.refresh_view(), task, rejected) for task in sorted(task_ids)
@@ -378,7 +387,7 @@ def reject(
         instead=new_leaders,
         landed=sorted(rejected & landed),
         durable=Durable(frame=True),
-        rejected=[_describe_decision(context, body.candidate, snapshot) for body in bodies],
+        rejected=[_build_decision_model(context, body.candidate, snapshot) for body in bodies],
     )
 
 
@@ -387,12 +396,12 @@ def _build_reopen_edit(
 ) -> TaskEdit | None:
     """Return an edit that reopens `task` if one of the `rejected` candidates completed it."""
     fields = read_task_fields(db, task)
-    if get_result_candidate(fields) not in rejected:
+    if get_task_state_candidate(fields) not in rejected:
         return None
     return TaskEdit(task=task, over=tuple(head.id for head in fields["state"].heads), state="open")
 
 
-def _resolve_rejection(context: Context, name: str) -> str:
+def _resolve_candidate_to_reject(context: Context, name: str) -> str:
     """Return the candidate that `name` means; for a task, the one that `status` shows."""
     task, candidate = context.resolve_task_or_candidate(name)
     if candidate is not None:

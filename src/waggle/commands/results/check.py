@@ -20,7 +20,7 @@ from waggle.ranking import candidates
 from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
-from waggle.state.tasks import Task, find_task, read_work_paths
+from waggle.state.tasks import Task, find_task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, differential, recording
 from waggle.testrunner.detect import (
     adapt_to_setup,
@@ -158,8 +158,8 @@ def check(
     candidate = context.resolve_candidate(candidate, newest=True)
     task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
     selected = lookup.load_candidate(context, candidate)
-    tests = _select_commands(
-        context, task, candidate, tuple(map(context.resolve_typed_command, test))
+    tests = _select_test_commands(
+        context, task, candidate, tuple(map(context.make_cwd_command_portable, test))
     )
     if selected.commit is None or selected.base is None:
         raise WaggleError(
@@ -172,8 +172,8 @@ def check(
         base=task.body.base or selected.base,  # The base that a candidate declares is untrusted.
         commit=selected.commit,
         tests=tests,
-        work_paths=read_work_paths(space.refresh_view(), task),
-        report_globs=context.resolve_globs(results) or task.body.results,
+        work_paths=read_allowed_and_denied_globs(space.refresh_view(), task),
+        report_globs=context.make_globs_root_relative(results) or task.body.results,
         timeout_s=timeout or task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
     )
     is_own = selected.author == context.writer
@@ -186,15 +186,17 @@ def check(
         task=task,
         candidate=selected,
         plan=test_plan,
-        setup=setup and context.resolve_typed_command(setup),
-        checks_answers=context.owns_task(task) and not test,
+        setup=setup and context.make_cwd_command_portable(setup),
+        checks_answers=context.is_task_from_this_device(task) and not test,
         decides=decides,
     )
     # Any test can be made to fail with a custom timeout, so such a run is only advisory.
-    return _run_and_record(context, request, task.body.tests if timeout is None else ())
+    return _run_and_record_tests(context, request, task.body.tests if timeout is None else ())
 
 
-def _run_and_record(context: Context, request: _CheckRequest, task_tests: Sequence[str]) -> Checked:
+def _run_and_record_tests(
+    context: Context, request: _CheckRequest, task_tests: Sequence[str]
+) -> Checked:
     """Run the tests and record them. Only the commands in `task_tests` affect the ranking."""
     candidate = request.candidate
     directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
@@ -205,7 +207,7 @@ def _run_and_record(context: Context, request: _CheckRequest, task_tests: Sequen
     if verdict is not None:
         record_verdict(context.space, candidate.id, verdict)
     checks = [
-        _record_check(context, request.task.id, candidate.id, test_run, index, task_tests)
+        _record_test_run(context, request.task.id, candidate.id, test_run, index, task_tests)
         for index, test_run in enumerate(test_runs)
     ]
     is_own = candidate.author == context.writer
@@ -218,12 +220,12 @@ def _run_and_record(context: Context, request: _CheckRequest, task_tests: Sequen
     )
 
 
-def _select_commands(
+def _select_test_commands(
     context: Context, task: Task, candidate: str, test: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the commands to run: `test`, or else the task's. Raise if they may not run here."""
-    task_tests = task.body.tests if context.owns_task(task) else ()
-    if not context.may_run_commands and not set(test) <= set(task_tests):
+    task_tests = task.body.tests if context.is_task_from_this_device(task) else ()
+    if not context.may_specify_programs and not set(test) <= set(task_tests):
         raise WaggleError(
             "not_allowed",
             "over MCP, `check` can only run a task's own tests, and only for this device's tasks",
@@ -237,7 +239,7 @@ def _select_commands(
             "there is no test command: the task has none, or it comes from another device, whose "
             "commands are not run automatically",
             f"Specify one with `waggle check {shorten_id(candidate)} --test 'CMD'`."
-            if context.may_run_commands
+            if context.may_specify_programs
             else f"Review it with `waggle diff {shorten_id(candidate)}` and vote instead.",
         )
     return tests
@@ -263,9 +265,9 @@ async def _run_tests(
     def report_start(command: str) -> None:
         context.emit("checking", f"running {command}", task.id)
 
-    environments = sandbox_options.build_environments(context, task, directory, request.setup)
+    environments = sandbox_options.build_environment_cache(context, task, directory, request.setup)
     judge = TaskJudge(context.space, task.id, environments, plan, directory)
-    test_env = await judge.find_environment(plan.commit, await environments.prepare(plan.base))
+    test_env = await judge.find_test_environment(plan.commit, await environments.prepare(plan.base))
     worktree, baseline_cache = (
         os.path.join(directory, "candidate"),
         baselines.load_baseline(context.space, task.id),
@@ -276,7 +278,7 @@ async def _run_tests(
         baseline_cache, test_env, plan, worktree, logs, report_start
     )
     if request.checks_answers:
-        await differential.probe_answered_questions(
+        await differential.rerun_answered_questions(
             test_env, context.space, task, candidate.author, f"{worktree}-asked"
         )
     if not request.decides:
@@ -287,7 +289,7 @@ async def _run_tests(
     return test_runs, await judge.judge_commit(plan.commit, test_runs, outcome)
 
 
-def _record_check(
+def _record_test_run(
     context: Context,
     task: str,
     candidate: str,
@@ -302,7 +304,7 @@ def _record_check(
         candidate,
         test_run,
         by=context.agent,
-        key=context.get_journal_key(str(number)),
+        key=context.get_stored_idempotency_key(str(number)),
         is_task_test=test_run.command in task_tests,
     )
     body = context.read_recorded_body(written, Check)

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
-def build_choice(
+def build_ranking_model(
     context: Context, task: Task, outcome: Outcome, *, what_if: bool = False, top: int | None = None
 ) -> output.Choice:
     """Return the result model for `outcome`, limited to the first `top` ranks."""
@@ -91,7 +91,7 @@ def find_sensitive_files(context: Context, candidate: Standing | None) -> list[O
 @operation(
     "choose",
     example="waggle choose 3f2a91c4 --top 3",
-    show=output.format_choice,
+    show=output.format_ranking,
     reads=True,
     tool=Tool(
         "Show the ranking: the winner, why it won, and who disagreed.",
@@ -120,12 +120,12 @@ def choose(
     resolved_task = context.resolve_task(task, with_candidates=True)
     outcome = leaderboard.rank_candidates(context.space, resolved_task.id, rule)
     if final:
-        _finalize_winner(context, resolved_task, outcome.winner)
+        _record_final_ruling(context, resolved_task, outcome.winner)
         outcome = leaderboard.rank_candidates(context.space, resolved_task.id)
-    choice = build_choice(context, resolved_task, outcome, what_if=rule is not None, top=top)
+    choice = build_ranking_model(context, resolved_task, outcome, what_if=rule is not None, top=top)
     notes = []
     if not resolved_task.visible and task is None:
-        remove = context.format_command(f"task remove {shorten_id(resolved_task.id)}")
+        remove = context.format_follow_up_command(f"task remove {shorten_id(resolved_task.id)}")
         notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
     if outcome.winner is not None and rule is None:
         last_shown.record_leader(context, resolved_task.id, outcome.winner.id)
@@ -137,7 +137,7 @@ def choose(
     return msgspec.structs.replace(choice, notes=notes)
 
 
-def _finalize_winner(context: Context, task: Task, winner: Standing | None) -> None:
+def _record_final_ruling(context: Context, task: Task, winner: Standing | None) -> None:
     """Record a ruling for `winner`, or for the candidate that another device finalized first."""
     from waggle.ledger import factory
     from waggle.ledger.base import WriteConflictError
@@ -182,10 +182,10 @@ def format_ruling(result: Ruled) -> Iterator[str]:
     yield f"ruled for {winner}; this overrides the ranking"
     yield f"this decides task {shorten_id(result.task)} {quote_untrusted(result.title, 120)}"
     if result.landed:
-        yield format_landed_rival(result.landed)
+        yield format_already_landed_warning(result.landed)
 
 
-def format_landed_rival(candidate: str) -> str:
+def format_already_landed_warning(candidate: str) -> str:
     """Explain that a ruling does not remove a `candidate` that has already landed."""
     name = shorten_id(candidate)
     return f"{name} has already landed; to revert it, run `waggle reject {name} --reason TEXT`"
@@ -231,7 +231,7 @@ def record_ruling(
     """Sign and append a ruling for `candidate`, or for none if it is None."""
     written, body = context.append(sign_ruling(context, key, task, candidate, reason))
     context.space.commit_journal()
-    landed = find_landed_rival(context, task, body.candidate)
+    landed = find_other_landed_candidate(context, task, body.candidate)
     refresh_snapshot(context)
     return Ruled(
         ruling=written.id,
@@ -256,10 +256,10 @@ def sign_ruling(
         operator="",
         signature="",
     )
-    return statements.sign_statement(key, unsigned, unsigned.said(space.name))
+    return statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
 
 
-def find_landed_rival(context: Context, task: str, candidate: str | None) -> str | None:
+def find_other_landed_candidate(context: Context, task: str, candidate: str | None) -> str | None:
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
     landed = status_cache.find_accepted_candidate(context.space.store_dir, task, landed=True)
     return landed if landed != candidate else None

@@ -24,7 +24,7 @@ def record_leader(context: Context, task: str, candidate: str) -> None:
     path, reader_key, records = (
         _get_records_path(context),
         _build_reader_key(context, task),
-        _read_records(context),
+        _read_shown_leaders(context),
     )
     if records.pop(reader_key, None) != candidate:
         newest = [*records.items(), (reader_key, candidate)][-MAX_RECORDS:]
@@ -33,7 +33,7 @@ def record_leader(context: Context, task: str, candidate: str) -> None:
 
 def find_previous_leader(context: Context, ballot: Ballot, leader: Standing) -> Standing | None:
     """Return the last shown leader if `leader` differs and the caller did not vote for it."""
-    last_id = _read_records(context).get(_build_reader_key(context, ballot.task))
+    last_id = _read_shown_leaders(context).get(_build_reader_key(context, ballot.task))
     shown = next((candidate for candidate in ballot.candidates if candidate.id == last_id), leader)
     if shown.result == leader.result or votes.has_approved(
         context.space.refresh_view(), context.writer, leader.id
@@ -46,7 +46,7 @@ def _get_records_path(context: Context) -> str:
     return os.path.join(context.space.store_dir, "shown.json")
 
 
-def _read_records(context: Context) -> dict[str, str]:
+def _read_shown_leaders(context: Context) -> dict[str, str]:
     return read_cache_file(_get_records_path(context), dict[str, str]) or {}
 
 

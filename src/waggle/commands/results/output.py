@@ -208,7 +208,7 @@ def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
         )
 
 
-def format_choice(choice: Choice) -> Iterator[str]:
+def format_ranking(choice: Choice) -> Iterator[str]:
     yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"

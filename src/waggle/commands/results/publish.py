@@ -133,13 +133,13 @@ def publish(
             text=text,
             files=files,
             claims=claims,
-            key=context.get_journal_key(),
+            key=context.get_stored_idempotency_key(),
             raced=context.is_authenticated,
         )
         entry, digest = written.id, hash_content(text, files)
     else:
         leaderboard.require_base_commit(space, resolved_task)
-        commit, omitted = _prepare_commit(context, resolved_task, commit, path)
+        commit, omitted = _build_commit_to_publish(context, resolved_task, commit, path)
         origin: CandidateOrigin = "race" if context.is_authenticated else "freely"
         published = publish_commit(
             space,
@@ -147,13 +147,13 @@ def publish(
             commit,
             context.agent,
             claims=claims,
-            key=context.get_journal_key(),
+            key=context.get_stored_idempotency_key(),
             origin=origin,
         )
         entry = published.id if published else _find_latest_own_candidate(context, resolved_task.id)
         written, digest = published, commits.get_tree_id(space.repository, commit)
     if written is not None and not written.fresh:
-        resolved_task = _find_task_of_first_write(context, written, digest)
+        resolved_task = _find_task_by_idempotency_key(context, written, digest)
     return Published(
         candidate=build_candidate_model(lookup.load_candidate(context, entry)),
         task=resolved_task.id,
@@ -163,7 +163,7 @@ def publish(
     )
 
 
-def _find_task_of_first_write(context: Context, written: Written, digest: str) -> Task:
+def _find_task_by_idempotency_key(context: Context, written: Written, digest: str) -> Task:
     """Return the task that a repeated idempotency key published to; raise `invalid` on a change."""
     recorded = context.read_recorded_body(written, Candidate)
     if recorded.result != digest:  # same arguments, different content
@@ -179,7 +179,7 @@ def _suggest_next_step(context: Context, task: str) -> str:
         )
     choose_command, done_command = (
         context.render_command(f"waggle choose {shorten_id(task)}"),
-        context.format_command(f"task done {shorten_id(task)}"),
+        context.format_follow_up_command(f"task done {shorten_id(task)}"),
     )
     return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
 
@@ -194,12 +194,14 @@ def _find_latest_own_candidate(context: Context, task: str) -> str:
     return max(own_candidates, key=lambda candidate: candidate.at).id
 
 
-def _prepare_commit(
+def _build_commit_to_publish(
     context: Context, task: Task, commit: str | None, path: str | None
 ) -> tuple[str, list[str]]:
     """Return the commit to publish, and the files whose changes for other tasks were omitted."""
     if commit:
-        return commits.import_revision(context.repository, context.current_repository, commit), []
+        return commits.resolve_and_fetch_revision(
+            context.repository, context.cwd_repository, commit
+        ), []
     tree, omitted = _capture_work_tree(context, task.body.base, path), list[str]()
     if path is None and not context.in_race:  # A race worktree has only one task's changes.
         tree, omitted = isolate_task_changes(context.space, task, tree)
@@ -268,7 +270,7 @@ def checkpoint(
     leaderboard.require_base_commit(space, resolved_task)
     tree = _capture_work_tree(context, resolved_task.body.base)
     commit = commits.commit_tree(context.repository, tree, resolved_task.body.base, "candidate")
-    previous_write = context.previous_write
+    previous_write = context.earlier_write_with_same_key
     if previous_write is not None:  # The same tree gets a different commit id every second.
         saved = context.read_recorded_body(previous_write, Checkpoint).commit
         commit = saved if commits.get_tree_id(context.repository, saved) == tree else commit

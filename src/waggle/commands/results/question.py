@@ -40,7 +40,8 @@ QUESTIONS_MAX = 3
 QUESTION_FILE = "question.json"
 """The file that stores a task's most recent question."""
 JudgeOption = Annotated[
-    str | None, opt("let an agent answer for you (a client name or a command line)", "CMD")
+    str | None,
+    opt("let an agent answer the tie-break questions (a client or a command line)", "CMD"),
 ]
 
 
@@ -73,7 +74,7 @@ class Asked(Model, frozen=True, kw_only=True):
     """The author of the top candidate."""
 
 
-def _format_asked(result: Asked) -> Iterator[str]:
+def _format_asked_questions(result: Asked) -> Iterator[str]:
     yield from format_questions(result.task, result.questions)
     if any(asked.answer is not None for asked in result.questions):
         yield f"{result.leads} ranks first" if result.leads else "no candidate passes all tests now"
@@ -82,7 +83,7 @@ def _format_asked(result: Asked) -> Iterator[str]:
 @operation(
     "question",
     example="waggle question",
-    show=_format_asked,
+    show=_format_asked_questions,
     progress_style="progress",
     writes=True,
     race_refusal="only the user who requested the work can answer",
@@ -136,7 +137,9 @@ def _prepare_test_environment(context: Context, task: Task) -> TestEnvironment:
         context.worktrees_dir, context.space.replica[:12], task.id[:16], ENVIRONMENTS_DIR
     )
     return asyncio.run(
-        sandbox_options.build_environments(context, task, directory).prepare(task.body.base or "")
+        sandbox_options.build_environment_cache(context, task, directory).prepare(
+            task.body.base or ""
+        )
     )
 
 
@@ -147,9 +150,9 @@ def ask_questions(
 
     Raises `not_found`, with the reason, if there is nothing to ask.
     """
-    comparison = _compare_candidates(context, task, test_env)
+    comparison = _compare_tied_candidates(context, task, test_env)
     for _ in range(QUESTIONS_MAX):
-        pending = comparison.find_question(_find_tied_candidates(context, task))
+        pending = comparison.find_most_divisive_call(_find_tied_candidates(context, task))
         if pending is None:
             return
         write_cache_file(
@@ -171,7 +174,9 @@ def _find_tied_candidates(context: Context, task: Task) -> Mapping[str, str]:
     return {candidate.id: candidate.commit for candidate in tied if candidate.commit}
 
 
-def _compare_candidates(context: Context, task: Task, test_env: TestEnvironment) -> CallComparison:
+def _compare_tied_candidates(
+    context: Context, task: Task, test_env: TestEnvironment
+) -> CallComparison:
     tied = _find_tied_candidates(context, task)
     if len(tied) <= 1 or not task.body.base:
         raise WaggleError(
@@ -188,7 +193,7 @@ def _compare_candidates(context: Context, task: Task, test_env: TestEnvironment)
     os.makedirs(logs, exist_ok=True)
     try:
         return asyncio.run(
-            differential.compare_candidates(
+            differential.run_calls_on_all_candidates(
                 test_env, task, tied, f"{directory}/result", logs, report_progress
             )
         )
@@ -220,7 +225,7 @@ def _ask_user(context: Context, task: Task, pending: OpenQuestion) -> QuestionSh
     if number is None:
         return shown
     correct_value = _get_value_by_number(pending, number)
-    _record_answer(context, task, pending, correct_value, None)
+    _record_answer_as_test(context, task, pending, correct_value, None)
     return msgspec.structs.replace(shown, answer=correct_value)
 
 
@@ -249,7 +254,7 @@ def _ask_judge(
         )
     )
     correct_value = sides[verdict.number - 1].value
-    _record_answer(context, task, pending, correct_value, verdict.by)
+    _record_answer_as_test(context, task, pending, correct_value, verdict.by)
     shown = _build_question_model(context, pending, correct_value)
     return msgspec.structs.replace(shown, judge=verdict.by.name, said=verdict.explanation)
 
@@ -258,13 +263,15 @@ def _answer_last_question(
     context: Context, task: Task, answer: int | None, value: str | None
 ) -> QuestionShape:
     """Answer the most recent question. A repeated idempotency key returns the first answer."""
-    previous_write = context.previous_write
+    previous_write = context.earlier_write_with_same_key
     if previous_write is not None:
         recorded = context.read_recorded_body(previous_write, Answer)
         return QuestionShape(call=recorded.call, answers=[], answer=recorded.value)
     pending = _load_last_question(context, task)
     correct_value = value if answer is None else _get_value_by_number(pending, answer)
-    _record_answer(context, task, pending, correct_value or "", None, context.get_journal_key())
+    _record_answer_as_test(
+        context, task, pending, correct_value or "", None, context.get_stored_idempotency_key()
+    )
     return _build_question_model(context, pending, correct_value)
 
 
@@ -279,7 +286,7 @@ def _get_value_by_number(pending: OpenQuestion, number: int) -> str:
     return sides[number - 1].value
 
 
-def _record_answer(
+def _record_answer_as_test(
     context: Context,
     task: Task,
     pending: OpenQuestion,
@@ -297,7 +304,7 @@ def _record_answer(
     body = Answer(task=task.id, call=pending.call.serialized, value=correct_value, made=timestamp)
     if judge is None:
         key = context.load_operator_key()
-        body = statements.sign_statement(key, body, body.said(context.space.name))
+        body = statements.sign_statement(key, body, body.get_bytes_to_sign(context.space.name))
     values = {
         candidate_id: entry.value
         for entry in pending.question.sides

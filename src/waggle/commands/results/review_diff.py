@@ -55,7 +55,7 @@ def read_review_diff(context: Context, candidate: str, verdict: Verdict | None) 
     origin = candidates.get_origin(context.space.refresh_view(), candidate)
     if origin.commit is None:
         return ReviewDiff(candidate=candidate)
-    if not context.space.objects.is_readable(origin.commit):
+    if not context.space.objects.is_object_readable(origin.commit):
         return ReviewDiff(candidate=candidate, error="its files have not been synced yet")
     edited = verdict.edited_tests if verdict else ()
     try:
@@ -72,7 +72,7 @@ def read_review_diff(context: Context, candidate: str, verdict: Verdict | None) 
         return ReviewDiff(candidate=candidate, error=error.message)
     # A large new file must not push a weakened assertion out of sight.
     parts = sorted(split_patch_by_file(patch), key=lambda part: b"\nnew file mode " in part)
-    lines = [line for part in parts for line in _split_file_diff(part)]
+    lines = [line for part in parts for line in _list_diff_lines_without_headers(part)]
     more_files = len(paths) - FILES_MAX
     return ReviewDiff(
         candidate=candidate,
@@ -92,7 +92,7 @@ def _diff_paths(context: Context, base: str | None, commit: str, paths: list[str
     )  # fmt: skip
 
 
-def _split_file_diff(part: bytes) -> list[str]:
+def _list_diff_lines_without_headers(part: bytes) -> list[str]:
     """Return the lines of one file's diff, without the headers that repeat its name."""
     header, marker, hunks = part.decode(errors="backslashreplace").partition("\n@@")
     header_lines = [

@@ -6,16 +6,16 @@ from waggle.commands.context import Context
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.errors import WaggleError
 from waggle.shared_files import agent_edits
-from waggle.state.file_saves import has_offers
+from waggle.state.file_saves import has_candidate_file_edits
 
 
 def apply_shared_edits(context: Context, candidate: str, *, revert: bool = False) -> list[str]:
     """Apply or revert a candidate's shared edits and return the paths. Errors only warn."""
-    if not has_offers(context.space.refresh_view(), candidate):
+    if not has_candidate_file_edits(context.space.refresh_view(), candidate):
         return []
     sync_shared_files(context, wait_until_stable=True)  # Save pending local edits first.
     try:
-        changed_paths = agent_edits.apply_edits(
+        changed_paths = agent_edits.apply_or_revert_edits(
             context.space, candidate, context.agent, revert=revert
         )
     except WaggleError as error:

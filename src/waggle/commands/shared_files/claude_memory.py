@@ -14,7 +14,7 @@ from waggle.textmerge.merge import merge_text
 from waggle.utils.files import open_atomic_write
 
 
-def check_settings(context: Context) -> None:
+def require_compatible_settings(context: Context) -> None:
     """Raise `invalid` if Claude Code's settings conflict with sharing or cannot be edited."""
     work_tree = context.repository.work_tree or ""
     try:
@@ -71,12 +71,12 @@ def _move_files(source: str, target: str) -> None:
         for name in names:
             path = os.path.join(directory, name)
             if not os.path.islink(path):
-                _move_file(path, os.path.join(target, os.path.relpath(path, source)))
+                _move_or_merge_file(path, os.path.join(target, os.path.relpath(path, source)))
         with contextlib.suppress(OSError):  # The directory is not empty.
             os.rmdir(directory)
 
 
-def _move_file(path: str, destination: str) -> None:
+def _move_or_merge_file(path: str, destination: str) -> None:
     with open(path, "rb") as file:
         data = file.read()
     os.makedirs(os.path.dirname(destination), exist_ok=True)

@@ -45,7 +45,7 @@ def scan_shared_files(
 ) -> None:
     """Scan all shared files once, or repeatedly until they stop changing."""
     for _ in range(int(SETTLE_TIMEOUT_S / _POLL_INTERVAL_S) if wait_until_stable else 1):
-        sharer.reader.scan(sharer.store.list_shared_paths())
+        sharer.reader.scan_for_changes(sharer.store.list_shared_paths())
         sharer.sync_files(context.runtime.now_ms() / 1000)
         if not (wait_until_stable and sharer.is_unsettled):
             return

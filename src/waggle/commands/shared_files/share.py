@@ -99,7 +99,7 @@ def share(
     for path in () if stop else relative_paths:
         _check_shareable(context, path)
     if claude:
-        claude_memory.check_settings(context)
+        claude_memory.require_compatible_settings(context)
     if claude and not stop:
         claude_memory.start_sharing(context)
     with closing(VersionStore(context.space.store_dir)) as known_texts:
@@ -122,7 +122,7 @@ def share(
 def _to_work_tree_path(context: Context, path: str) -> str:
     """Return `path` relative to the working tree's root; raise `invalid`."""
     root = context.repository.work_tree
-    if root is None or context.current_repository.work_tree != root:
+    if root is None or context.cwd_repository.work_tree != root:
         raise WaggleError(
             "invalid",
             "files can only be shared from the main working tree",
@@ -245,7 +245,7 @@ def files(context: Context) -> SharedList:
         items, local_files, pending, notices = (
             known_texts.list_shared_paths(),
             known_texts.load_file_states(),
-            known_texts.load_readings(),
+            known_texts.load_pending_disk_readings(),
             known_texts.list_notices(),
         )
         rows, concurrent_edits = [], list[LineAtOnce]()
@@ -426,7 +426,8 @@ def files_restore(
         oids = {name: context.space.objects.write_blob(data) for name, data in content.items()}
         body = FileSave(path=path, **oids)
         context.space.append(
-            Draft(body=body, key=context.get_journal_key(), content=content), context.agent
+            Draft(body=body, key=context.get_stored_idempotency_key(), content=content),
+            context.agent,
         )
         sync_shared_files(context, wait_until_stable=True)
     return RestoredFile(path=path, at=save_id, changed=text != current_text)

@@ -15,7 +15,7 @@ from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
 from waggle.commands.results.question import QUESTION_FILE
-from waggle.commands.status.race_questions import list_race_questions
+from waggle.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.commands.worker.summary import Morning, WaitingTask, build_queue_summary
 from waggle.errors import WaggleError
@@ -26,7 +26,7 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import Verdict
 from waggle.state import runs, task_lists
 from waggle.state.facts import FACTS, Fact
-from waggle.state.fields import get_result_candidate
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.registers import Register
 from waggle.state.replicas import list_replicas
 from waggle.state.tasks import read_task_fields
@@ -87,7 +87,7 @@ class Needs(Model, frozen=True, kw_only=True):
 def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] = ()) -> Needs:
     """Collect all items. The caller passes `effects_in_doubt`, since finding them can be slow."""
     summary = build_queue_summary(context)
-    race_questions = list_race_questions(context)
+    race_questions = list_tasks_awaiting_answer(context)
     listed_tasks = {task.task for task in (*race_questions, *(summary.for_you if summary else ()))}
     items = [
         *effects_in_doubt,
@@ -162,12 +162,14 @@ def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     ]
     ruled = rulings.filter_tasks_with_rulings(db, waiting)
     for task in waiting[:MAX_TASKS_RANKED]:
-        if get_result_candidate(read_task_fields(db, task)) is None:
+        if get_task_state_candidate(read_task_fields(db, task)) is None:
             outcome = leaderboard.rank_candidates(context.space, task)
-            yield from _list_outcome_items(context, titles[task], outcome, is_ruled=task in ruled)
+            yield from _list_items_for_race_outcome(
+                context, titles[task], outcome, is_ruled=task in ruled
+            )
 
 
-def _list_outcome_items(
+def _list_items_for_race_outcome(
     context: Context, title: str, outcome: Outcome, *, is_ruled: bool
 ) -> Iterator[Need]:
     leader, task = outcome.winner, outcome.task
@@ -254,12 +256,14 @@ def _list_fact_conflicts(context: Context) -> Iterator[Need]:
             kind="fact",
             of=current.entity,
             title=current.attribute,
-            values=tuple(_list_fact_values(context, register)),
+            values=tuple(_list_fact_conflict_answers(context, register)),
             seen=",".join(head.id[:12] for head in register.heads),
         )
 
 
-def _list_fact_values(context: Context, register: Register[Fact]) -> Iterable[PossibleAnswer]:
+def _list_fact_conflict_answers(
+    context: Context, register: Register[Fact]
+) -> Iterable[PossibleAnswer]:
     for head in register.heads:
         source = f", from {head.source}" if head.source else ""
         by = f"{format_writer(head.writer, context.space.replica)}{source}"

@@ -140,7 +140,7 @@ def build_stuck_section(context: Context) -> Section:
     )
 
 
-def build_votes_section(unvoted: list[OpenCandidate]) -> Section:
+def build_unvoted_candidates_section(unvoted: list[OpenCandidate]) -> Section:
     return Section(
         name="candidates without your vote",
         lines=tuple(
@@ -199,7 +199,7 @@ def build_facts_section(db: sqlite3.Connection) -> Section:
         lines=tuple(
             f"{quote_untrusted(fact.entity, _TERM_BYTES)} "
             f"{quote_untrusted(fact.attribute, _TERM_BYTES)}: {_format_fact_value(fact.value)}"
-            for fact in FACTS.list_recent_values(db, LINES_MAX)
+            for fact in FACTS.list_recent_unconflicted_values(db, LINES_MAX)
         ),
         total=FACTS.count_registers(db) - FACTS.count_conflicts(db),
         more="waggle fact search WORDS",
@@ -298,7 +298,7 @@ def prime(context: Context) -> Prime:
             for section in sections
             if section.total
         ],
-        next=[context.format_command(arguments) for arguments in next_commands],
+        next=[context.format_follow_up_command(arguments) for arguments in next_commands],
     )
     return _truncate_to_budget(full_result)
 
@@ -329,7 +329,7 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         build_claims_section(db, context.space.replica, claims),
         build_ready_section(db, context.space.replica, ready, task_lists.count_ready(db, now_ms)),
         build_stuck_section(context),
-        build_votes_section(unvoted),
+        build_unvoted_candidates_section(unvoted),
         build_fact_conflicts_section(db),
         build_task_conflicts_section(db),
         build_facts_section(db),

@@ -8,7 +8,7 @@ from waggle.state import runs, task_lists
 from waggle.state.agent_questions import list_questions
 
 
-def list_race_questions(context: Context) -> list[WaitingTask]:
+def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
     """Return the open tasks whose local race waits for an answer; `why` is the question."""
     db = context.space.refresh_view()
     unanswered = [

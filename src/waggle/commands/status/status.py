@@ -14,10 +14,10 @@ from waggle.commands.context import Context
 from waggle.commands.members.output import list_agents
 from waggle.commands.operation import operation
 from waggle.commands.shared_files.scan import sync_shared_files
-from waggle.commands.status.race_questions import list_race_questions
+from waggle.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.commands.status.summary import (
     RECENT_CANDIDATES,
-    count_candidates,
+    count_open_candidates_and_tasks,
     list_unvoted_candidates,
 )
 from waggle.commands.verdict_text import format_label
@@ -34,9 +34,9 @@ from waggle.ranking.candidates import exist_for_task, get_origin
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.facts import FACTS
-from waggle.state.fields import get_result_candidate
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.task_entries import State
-from waggle.state.task_lists import Counts, count_tasks
+from waggle.state.task_lists import Counts, count_tasks_by_state
 from waggle.state.tasks import read_task_fields
 from waggle.store.wakeup import is_daemon_running
 from waggle.sync.replication_status import (
@@ -169,8 +169,8 @@ def status(context: Context) -> StatusShape:
         replica: min(item.seq, head)
         for replica, item in load_acknowledgements(space.store_dir, space.name).items()
     }
-    admitted, held_back = space.count_entries()
-    candidates, task_count, older = count_candidates(db)
+    admitted, held_back = space.count_accepted_and_unaccepted()
+    candidates, task_count, older = count_open_candidates_and_tasks(db)
     writer = f"{space.journal.replica}/{context.agent.name}"
     return StatusShape(
         replica=space.journal.replica,
@@ -185,7 +185,7 @@ def status(context: Context) -> StatusShape:
             head, [item.own for item in remotes if item.takes], acknowledged.values()
         ),
         held_back=held_back,
-        tasks=count_tasks(db, context.runtime.now_ms()),
+        tasks=count_tasks_by_state(db, context.runtime.now_ms()),
         candidates=CandidateCount(
             unvoted=len(list_unvoted_candidates(db, writer)),
             open=candidates,
@@ -201,7 +201,7 @@ def status(context: Context) -> StatusShape:
         ),
         race=_find_latest_race(context),
         work=_load_queue_summary(context),
-        race_questions=tuple(list_race_questions(context)),
+        race_questions=tuple(list_tasks_awaiting_answer(context)),
     )
 
 
@@ -214,7 +214,7 @@ def _find_latest_race(context: Context) -> LatestRace | None:
     if not exist_for_task(db, task.id):
         return None
     outcome = leaderboard.rank_candidates(context.space, task.id)
-    accepted = get_result_candidate(read_task_fields(db, task.id))
+    accepted = get_task_state_candidate(read_task_fields(db, task.id))
     names = {place.candidate.id: place.candidate.name for place in outcome.places}
     featured = next(
         (ranked.candidate for ranked in outcome.places if ranked.candidate.id == accepted),
@@ -257,7 +257,7 @@ def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
 
 
 def _format_logs(result: StatusShape) -> Iterator[str]:
-    daemon = "sync daemon running" if result.node else "not syncing (`waggle up`)"
+    daemon = "sync daemon running" if result.node else "not syncing continuously (`waggle up`)"
     entries = format_count(result.entries, "entry")
     yield f"device {shorten_id(result.replica)}, space {result.space}: {entries}, {daemon}"
     if len(result.spread) > ROWS_MAX:
@@ -343,7 +343,10 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
         yield f"quarantined: {quarantined} may contain secrets: `waggle held`"
     if result.unpushed:
         withheld = format_count(result.unpushed, "candidate")
-        yield f"not sent: {withheld} based on unpushed commits: `waggle sync`"
+        yield (
+            f"not sent: {withheld} based on unpushed commits; push those commits, or run "
+            "`waggle sync --unpushed`"
+        )
     if result.refused:
         yield (
             f"rejected: {format_count(result.refused, 'log')} failed verification: `waggle verify`"

@@ -38,7 +38,7 @@ def list_unvoted_candidates(db: sqlite3.Connection, writer: str) -> list[OpenCan
     ]
 
 
-def count_candidates(db: sqlite3.Connection) -> tuple[int, int, bool]:
+def count_open_candidates_and_tasks(db: sqlite3.Connection) -> tuple[int, int, bool]:
     """Return the number of open tasks' candidates and of those tasks, and whether more exist.
 
     Only the last RECENT_CANDIDATES are counted, and tasks with a ruling are excluded.

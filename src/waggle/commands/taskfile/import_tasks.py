@@ -43,9 +43,9 @@ from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine
 from waggle.taskfile.queue_file import (
     QueueFile,
-    index_refusal_reasons,
+    map_refused_lines_to_reasons,
     parse_queue_file,
-    rewrite_queue_text,
+    render_queue_and_save_snapshot,
 )
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine
 from waggle.utils.model import Model
@@ -133,22 +133,25 @@ def import_queue_file(
             "Create one with `waggle render DIR`, then edit DIR/QUEUE.md.",
         )
     ensure_store(context)
-    existing = parse_queue_file(context.space, path, text) or _parse_foreign_file(path, text)
+    existing = parse_queue_file(context.space, path, text) or _parse_external_task_list(path, text)
     changes = diff_against_snapshot(existing.snapshot, existing.layout)
     if strict and not (existing.snapshot.rows or existing.snapshot.whole):
         _check_renumbering_is_safe(path, changes.refused)
     importer = _QueueImporter(context, existing.key, existing.snapshot.numbers, test)
     importer.apply_edits(changes)
-    importer.update_prompts(existing.layout, changes.task_by_line)
-    key = context.get_journal_key()
+    importer.append_notes_to_prompts(existing.layout, changes.task_by_line)
+    key = context.get_stored_idempotency_key()
     if key is not None and importer.last_write is not None:
-        context.space.journal.record_key(context.space.name, key, importer.last_write)
+        context.space.journal.record_idempotency_key(context.space.name, key, importer.last_write)
     refused = sorted([*changes.refused, *importer.refused], key=lambda line: line.number)
     rendered = header.read_text_file(path) == text
     if rendered:
         lines = {**changes.task_by_line, **importer.lines}
         header.write_if_changed(
-            path, rewrite_queue_text(context.space, existing, lines, index_refusal_reasons(refused))
+            path,
+            render_queue_and_save_snapshot(
+                context.space, existing, lines, map_refused_lines_to_reasons(refused)
+            ),
         )
     return Imported(
         added=importer.added,
@@ -164,7 +167,7 @@ def import_queue_file(
     )
 
 
-def _parse_foreign_file(path: str, text: str) -> QueueFile:
+def _parse_external_task_list(path: str, text: str) -> QueueFile:
     """Parse a list that waggle did not generate; raise `invalid` if it has no tasks."""
     rendered = header.parse_rendered_file(text)
     parsed = parse_document(text)
@@ -249,7 +252,9 @@ class _QueueImporter:
                 TaskRemove(task=row.task, over=row.edits[:SUPERSEDED_MAX]), f"remove {row.task}"
             )
 
-    def update_prompts(self, parsed: ParsedDocument, task_by_line: Mapping[int, str]) -> None:
+    def append_notes_to_prompts(
+        self, parsed: ParsedDocument, task_by_line: Mapping[int, str]
+    ) -> None:
         """Add the notes below each task's line to the task's prompt."""
         lines, db = {**task_by_line, **self.lines}, self.context.space.refresh_view()
         tasks_by_id = {item.id: item for item in tasks.list_tasks_by_id(db, lines.values())}
@@ -266,7 +271,7 @@ class _QueueImporter:
                 continue
             over = tuple(item.id for item in tasks.read_task_fields(db, task.id)["prompt"].heads)
             body = TaskEdit(task=task.id, over=over, prompt=stored_prompt)
-            key = self._build_key(f"tell {task.id} {_digest_text(full_prompt)}")
+            key = self._build_idempotency_key(f"tell {task.id} {_digest_text(full_prompt)}")
             draft = Draft(body=body, key=key, content=prompts.build_prompt_attachment(full_prompt))
             updates.append((entry, task.id, full_prompt, draft))
         for start in range(0, len(updates), BATCH_SIZE):
@@ -284,7 +289,7 @@ class _QueueImporter:
 
     def _find_imported_elsewhere(self) -> dict[str, str]:
         """Return the tasks that other devices created by importing the same file."""
-        space, key_prefix = self.context.space, self._build_key("add ")
+        space, key_prefix = self.context.space, self._build_idempotency_key("add ")
         lines = read_import_keys(space, space.updater.get_log_ends().keys() - {space.replica})
         return {
             key.removeprefix(key_prefix): task
@@ -302,11 +307,11 @@ class _QueueImporter:
             self.refused.append(RefusedLine(number, source_text, error.message))
 
     def _append_entry(self, body: Body, key_suffix: str, by: Agent | None = None) -> Written:
-        draft = Draft(body=body, key=self._build_key(key_suffix))
+        draft = Draft(body=body, key=self._build_idempotency_key(key_suffix))
         self.last_write = self.context.space.append(draft, by or self.context.agent)
         return self.last_write
 
-    def _build_key(self, key_suffix: str) -> str:
+    def _build_idempotency_key(self, key_suffix: str) -> str:
         return f"page {self.rendering} {key_suffix}"
 
     def _resolve_dependencies(self, line: QueueLine) -> tuple[str, ...]:
@@ -340,7 +345,8 @@ class _QueueImporter:
             assignee=line.agent or None,
         )
         draft = Draft(
-            body=build_task_body(self.context, request), key=self._build_key(f"add {key_suffix}")
+            body=build_task_body(self.context, request),
+            key=self._build_idempotency_key(f"add {key_suffix}"),
         )
         self._pending.append((new_line, draft, key_suffix))
         self._pending_numbers.add(line.seq)
@@ -363,7 +369,7 @@ class _QueueImporter:
                     if writes
                     else self.context.space.append(draft, self.context.agent)
                 )
-                self._finish_added_task(new_line, self.last_write.id, key_suffix)
+                self._append_state_note_and_claim(new_line, self.last_write.id, key_suffix)
 
     def _try_append_batch(self, drafts: Sequence[Draft]) -> list[Written]:
         """Append `drafts` atomically; return an empty list if any is refused."""
@@ -374,7 +380,7 @@ class _QueueImporter:
                 raise
             return []
 
-    def _finish_added_task(self, new_line: NewLine, task: str, key_suffix: str) -> None:
+    def _append_state_note_and_claim(self, new_line: NewLine, task: str, key_suffix: str) -> None:
         """Append the state, note and claim that a new line specifies for its task."""
         line = new_line.line
         self.tasks[line.seq] = self.lines[new_line.number] = task

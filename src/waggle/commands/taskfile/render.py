@@ -119,7 +119,9 @@ def render(
     """
     folder = context.cwd if folder == os.curdir else os.path.join(context.cwd, folder)
     if os.path.isfile(folder) or (folder.endswith(".md") and not os.path.isdir(folder)):
-        return Rendered(pages=[_write_file(folder, render_queue_text(context.space, folder))])
+        return Rendered(
+            pages=[_write_file_if_changed(folder, render_queue_text(context.space, folder))]
+        )
     paths = [os.path.join(folder, name) for name in (QUEUE_FILE, FACTS_FILE, MEMBERS_FILE)]
     foreign = {path for path in paths if is_foreign_file(path)}
     if len(foreign) == len(paths):
@@ -138,13 +140,13 @@ def render(
         pages=[
             PageShape(path=path, written=False, left=True)
             if path in foreign
-            else _write_file(path, text)
+            else _write_file_if_changed(path, text)
             for path, text in zip(paths, texts, strict=True)
         ]
     )
 
 
-def _write_file(path: str, text: str) -> PageShape:
+def _write_file_if_changed(path: str, text: str) -> PageShape:
     return PageShape(path=path, written=header.write_if_changed(path, text))
 
 

@@ -112,9 +112,11 @@ def task_take(
 
     Other agents can see that you are working on it, and until when.
     """
-    previous_write = context.previous_write
+    previous_write = context.earlier_write_with_same_key
     if previous_write is not None:
-        return _report_own_claim(context, _find_previous_claim(context, previous_write))
+        return _build_own_claim_result(
+            context, _find_claim_by_idempotency_key(context, previous_write)
+        )
     now_ms, writer = context.runtime.now_ms(), context.writer
     task = task or context.environ.get("WAGGLE_TASK")
     selected = _select_task(context, task, now_ms)
@@ -138,7 +140,7 @@ def task_take(
             return _build_claim_result(context, selected.id, None, reservation)
     if winner is not None and winner.by == writer:
         context.append(TaskRenew(claim=winner.id, lease_s=lease))
-        outcome = _report_own_claim(context, winner.id, reservation)
+        outcome = _build_own_claim_result(context, winner.id, reservation)
         return (
             replace(outcome, note=_SHARED_NAME_NOTE.format(context.agent.name))
             if context.has_shared_name
@@ -165,7 +167,7 @@ def _append_claim(
     ]
     claim = TaskClaim(task=task, lease_s=lease_s, over=tuple(over[:SUPERSEDED_MAX]))
     written, _ = context.append(claim)
-    outcome = _report_own_claim(context, written.id, reservation)
+    outcome = _build_own_claim_result(context, written.id, reservation)
     if not outcome.claimed:
         # Another process won by a moment. Release the losing claim, which would only be noise.
         context.space.append(Draft(body=TaskRelease(claims=(written.id,))), context.agent)
@@ -203,7 +205,7 @@ def _reserve_in_ledger(
                 f"task {shorten_id(task.id)} was completed by "
                 f"{format_writer(reservation.holder)}, which has not been synced to this device "
                 "yet",
-                f"Take another: `{context.format_command('task take')} --exclusive`.",
+                f"Take another: `{context.format_follow_up_command('task take')} --exclusive`.",
             )
     if first_taken is None:
         raise _build_no_ready_task_error(context, context.runtime.now_ms())
@@ -223,7 +225,7 @@ def _build_no_ready_task_error(context: Context, now_ms: int) -> WaggleError:
     return WaggleError("not_found", "no task is ready", hint)
 
 
-def _find_previous_claim(context: Context, previous_write: Written) -> str:
+def _find_claim_by_idempotency_key(context: Context, previous_write: Written) -> str:
     """Return the claim that the first call with this idempotency key made or renewed."""
     try:
         return context.read_recorded_body(previous_write, TaskRenew).claim
@@ -233,7 +235,9 @@ def _find_previous_claim(context: Context, previous_write: Written) -> str:
         return previous_write.id
 
 
-def _report_own_claim(context: Context, claim: str, reservation: Lease | None = None) -> Taken:
+def _build_own_claim_result(
+    context: Context, claim: str, reservation: Lease | None = None
+) -> Taken:
     """Return the outcome of one of the caller's claims."""
     own_claim = claims.find_claim(context.space.refresh_view(), claim)
     return _build_claim_result(context, own_claim.task, own_claim, reservation)
@@ -271,7 +275,7 @@ def _explain_failed_claim(context: Context, winner: Claim | None, own_claim: Cla
         return "the claim was released or has expired; take the task again"
     prefix, take_command = (
         "lost to" if own_claim else "already taken by",
-        context.format_command("task take"),
+        context.format_follow_up_command("task take"),
     )
     holder, expiry = format_writer(winner.by), format_epoch_ms(winner.ends_ms)
     return f"{prefix} {holder} until {expiry}; take another: `{take_command}`"
@@ -317,7 +321,10 @@ def task_release(context: Context, task: RequiredTaskArg) -> Released:
     Other agents then see it as ready again. To release an entry that was quarantined as a possible
     secret, use `waggle release` instead.
     """
-    task, previous_write = _resolve_task_to_release(context, task).id, context.previous_write
+    task, previous_write = (
+        _resolve_task_to_release(context, task).id,
+        context.earlier_write_with_same_key,
+    )
     if previous_write is None:
         release = build_claim_release(context, task)
         if release is None:

@@ -44,8 +44,8 @@ from waggle.state.tasks import (
     WorkPaths,
     find_task,
     list_visible_tasks,
+    read_allowed_and_denied_globs,
     read_task_fields,
-    read_work_paths,
 )
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
@@ -54,7 +54,7 @@ from waggle.utils.text import sanitize_line, shorten_id
 WorkOpt = Annotated[
     tuple[str, ...],
     opt(
-        "protected files that candidates may change for the test run, such as 'Makefile' or "
+        "let candidates change these protected files without review, such as 'Makefile' or "
         "'tests/**'",
         "GLOB",
     ),
@@ -111,15 +111,17 @@ class TaskAdded(Model, frozen=True, kw_only=True):
 
 def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
     """Return a task's base commit, or None in a repository without commits."""
-    tip = None if revision else read_head_commit(context.current_repository)
+    tip = None if revision else read_head_commit(context.cwd_repository)
     if tip is not None:
         return tip or None
     from waggle.worktree import commits  # imported lazily: most tasks do not need git
 
     if revision:
-        return commits.import_revision(context.repository, context.current_repository, revision)
+        return commits.resolve_and_fetch_revision(
+            context.repository, context.cwd_repository, revision
+        )
     try:
-        return commits.resolve_head_commit(context.current_repository)
+        return commits.resolve_head_commit(context.cwd_repository)
     except WaggleError as error:
         if error.code != "not_found":
             raise
@@ -136,11 +138,11 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
         prompt=request.prompt or "",
         base=_resolve_base_commit(context, request.base),
         rule=request.rule,
-        tests=tuple(dict.fromkeys(map(context.resolve_typed_command, request.test))),
-        setup=request.setup and context.resolve_typed_command(request.setup),
-        work=context.resolve_globs(request.work),
-        closed=context.resolve_globs(request.protect),
-        results=context.resolve_globs(request.results),
+        tests=tuple(dict.fromkeys(map(context.make_cwd_command_portable, request.test))),
+        setup=request.setup and context.make_cwd_command_portable(request.setup),
+        work=context.make_globs_root_relative(request.work),
+        closed=context.make_globs_root_relative(request.protect),
+        results=context.make_globs_root_relative(request.results),
         folder=context.subdirectory or None,
         electorate=tuple(
             name if "/" in name else f"{context.space.replica}/{name}" for name in request.voter
@@ -158,14 +160,14 @@ def _validate_agent_name(name: str | None) -> str:
     return validate_name("agent name", name) if name else ""
 
 
-def build_task_bounds(
+def build_work_and_protect_entry(
     context: Context, task: Task, current: WorkPaths, *, work: Sequence[str], protect: Sequence[str]
 ) -> TaskBound:
     """Return an entry that updates a task's `--work` and `--protect` globs, keeping unset ones.
 
     Raises `not_allowed` for another device's task.
     """
-    if not context.owns_task(task):
+    if not context.is_task_from_this_device(task):
         raise WaggleError(
             "not_allowed",
             "this task was added on another device, which runs its tests; nothing was changed",
@@ -173,8 +175,8 @@ def build_task_bounds(
         )
     return TaskBound(
         task=task.id,
-        work=context.resolve_globs(tuple(work)) or current.opened,
-        closed=context.resolve_globs(tuple(protect)) or current.closed,
+        work=context.make_globs_root_relative(tuple(work)) or current.opened,
+        closed=context.make_globs_root_relative(tuple(protect)) or current.closed,
         base=task.body.base,
         tests=task.body.tests,
         setup=task.body.setup,
@@ -293,7 +295,7 @@ class TaskWritten(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _write_task(
+def _append_task_edit(
     context: Context,
     body: TaskEdit | TaskBound | TaskRemove,
     extra_body: Body | None = None,
@@ -306,7 +308,7 @@ def _write_task(
     return TaskWritten(
         entry=written.id,
         task=output.build_task_row(context, task),
-        conflicts=output.list_conflicts(read_task_fields(db, task.id)),
+        conflicts=output.list_conflicting_fields(read_task_fields(db, task.id)),
         cycle=cycles.find_cycle_through(db, task.id),
     )
 
@@ -380,13 +382,13 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         current_bounds = (
             WorkPaths()
             if request.no_globs
-            else read_work_paths(context.space.refresh_view(), resolved_task)
+            else read_allowed_and_denied_globs(context.space.refresh_view(), resolved_task)
         )
-        new_bounds = build_task_bounds(
+        new_bounds = build_work_and_protect_entry(
             context, resolved_task, current_bounds, work=request.work, protect=request.protect
         )
     if new_bounds is not None and not values:
-        return _write_task(context, new_bounds)
+        return _append_task_edit(context, new_bounds)
     if not values:
         raise WaggleError(
             "invalid",
@@ -395,7 +397,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         )
     superseded = output.select_superseded_writes(context, task, values, request.supersedes)
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
-    outcome = _write_task(context, body, new_bounds, prompts.build_prompt_attachment(prompt))
+    outcome = _append_task_edit(context, body, new_bounds, prompts.build_prompt_attachment(prompt))
     prompts.cache_long_prompt(context.space, task, prompt)
     return outcome
 
@@ -435,7 +437,7 @@ def task_done(
         note=UNSET if note is None else note,
     )
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
-    outcome = _write_task(context, body, output.build_claim_release(context, task))
+    outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
     return outcome
 
@@ -466,7 +468,7 @@ def task_remove(
     """
     task = context.resolve_task(task).id
     superseded = output.select_superseded_writes(context, task, FIELDS, supersedes)
-    return _write_task(
+    return _append_task_edit(
         context,
         TaskRemove(task=task, over=tuple(write_id for write_id in superseded if write_id != task)),
     )

@@ -10,13 +10,17 @@ import msgspec
 from waggle.commands.context import Context
 from waggle.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.commands.tasks import output
-from waggle.commands.verdict_text import format_question, format_verdict_lines, format_with_reason
+from waggle.commands.verdict_text import (
+    format_heading_with_reason,
+    format_question,
+    format_verdict_lines,
+)
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
 from waggle.ranking.verdicts import Verdict
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
-from waggle.state.fields import get_result_candidate
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.task_entries import State
 from waggle.state.task_lists import Needed
 from waggle.state.tasks import Task
@@ -185,7 +189,7 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
         return
     if result.queue_state in {"review", "failed"}:
         heading = "in review" if result.queue_state == "review" else "failed"
-        yield from format_with_reason(heading, result.queue_reason)
+        yield from format_heading_with_reason(heading, result.queue_reason)
     if result.best_candidate and result.verdict:
         first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
         yield f"candidate {shorten_id(result.best_candidate)}: {first}"
@@ -241,14 +245,14 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     best = _find_best_candidate(
         context,
         resolved_task.id,
-        (queue_task and queue_task.result) or get_result_candidate(fields),
+        (queue_task and queue_task.result) or get_task_state_candidate(fields),
     )
     return TaskDetail(
         task=output.build_task_row(context, resolved_task),
         prompt=resolved_task.prompt,
         note=str(fields["note"].latest_head.decoded_value),
-        result=get_result_candidate(fields),
-        conflicts=output.list_conflicts(fields),
+        result=get_task_state_candidate(fields),
+        conflicts=output.list_conflicting_fields(fields),
         claims=[
             ClaimShape(id=claim.id, by=claim.by, until=format_epoch_ms(claim.ends_ms))
             for claim in active_claims

@@ -203,7 +203,7 @@ def _query_task_row(
         until=format_epoch_ms(winner.ends_ms) if winner else None,
         mine=get_claim_state(own_claims[0], winner) if own_claims else None,
         conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
-        seen=build_seen_token(fields),
+        seen=encode_current_writes_token(fields),
         notes=(
             *_format_removal_notes(db, task, fields),
             *format_unblock_hints(task, waits, render_command),
@@ -257,12 +257,12 @@ def format_unblock_hints(
         yield f"to continue without it, run `{edit_command}`"
 
 
-def build_seen_token(fields: Fields) -> str:
+def encode_current_writes_token(fields: Fields) -> str:
     """Return a token that names every write that is current in some field."""
     return ",".join(head.id[:SEEN_ID_CHARS] for head in list_current_writes(fields))
 
 
-def list_conflicts(fields: Fields) -> list[ConflictShape]:
+def list_conflicting_fields(fields: Fields) -> list[ConflictShape]:
     """Return the fields that have conflicting values."""
     return [
         ConflictShape(

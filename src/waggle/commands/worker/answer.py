@@ -16,7 +16,7 @@ from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.worker.remark import _run_in_active_race
+from waggle.commands.worker.remark import _try_run_in_active_race
 from waggle.commands.worker.single_run import run_single_attempt
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.space import Draft
@@ -111,7 +111,7 @@ def answer(
     """
     resolved_task = context.resolve_task(task)
     _validate_answer_text(text)
-    questions = _select_questions(context, resolved_task)
+    questions = _select_answerable_questions(context, resolved_task)
     db, local_replica = context.space.refresh_view(), context.space.replica
     queue_runs = {
         (run.replica, run.slot) for run in list_worker_runs(db) if run.task == resolved_task.id
@@ -119,8 +119,8 @@ def answer(
     raced = [
         question for question in questions if (question.replica, question.slot) not in queue_runs
     ]
-    if context.previous_write is None:
-        _record_answers(context, resolved_task, questions, raced, text)
+    if context.earlier_write_with_same_key is None:
+        _record_answers_and_plan_runs(context, resolved_task, questions, raced, text)
     context.space.commit_journal()
     raced_ids = {question.id for question in raced}
     slots = [
@@ -128,7 +128,7 @@ def answer(
         for run in list_runs(context.space.refresh_view(), resolved_task.id, local_replica)
         if any(
             question.id in raced_ids
-            for _, question in resume.trace_questions(context.space, run)[-1:]
+            for _, question in resume.list_questions_leading_to_run(context.space, run)[-1:]
         )
     ]
     _resume_runs(context, resolved_task, slots)
@@ -137,7 +137,10 @@ def answer(
         task=resolved_task.id,
         questions=[question.text for question in questions],
         queued=len(raced) < len(questions),
-        resumed=[_describe_run(context, run) for run in _list_runs(context, resolved_task, slots)],
+        resumed=[
+            _build_resumed_run_model(context, run)
+            for run in _list_runs(context, resolved_task, slots)
+        ],
         durable=Durable(frame=True),
     )
 
@@ -157,13 +160,13 @@ def _validate_answer_text(text: str) -> None:
         )
 
 
-def _select_questions(context: Context, task: Task) -> list[AgentQuestion]:
+def _select_answerable_questions(context: Context, task: Task) -> list[AgentQuestion]:
     """Return the open questions of `task` that this device can act on; raise if there are none."""
     db, local_replica = context.space.refresh_view(), context.space.replica
     all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
     task_questions = [question for question in all_questions if question.task == task.id]
-    if context.previous_write is not None:  # a repeated --key
-        first = context.read_recorded_body(context.previous_write, RunAnswer)
+    if context.earlier_write_with_same_key is not None:  # a repeated --key
+        first = context.read_recorded_body(context.earlier_write_with_same_key, RunAnswer)
         return [question for question in task_questions if question.answer == first.text]
     queue_runs = {(run.replica, run.slot) for run in list_worker_runs(db) if run.task == task.id}
     unanswered = [question for question in task_questions if question.answer is None]
@@ -200,7 +203,7 @@ def _select_questions(context: Context, task: Task) -> list[AgentQuestion]:
     )
 
 
-def _record_answers(
+def _record_answers_and_plan_runs(
     context: Context,
     task: Task,
     questions: Sequence[AgentQuestion],
@@ -214,7 +217,7 @@ def _record_answers(
         (asker,) = _list_runs(context, task, [question.slot])
         spec = clients.expand_home(asker.command)
         require_runnable_agent(context, [spec], task.body.base or "")
-        plan = run_planning.plan_next_run(context.space, task.id, spec, list(plans.values()))
+        plan = run_planning.build_next_run_plan(context.space, task.id, spec, list(plans.values()))
         plans[question.id] = replace(plan, base=asker.base)
     first, *others = (
         RunAnswer(
@@ -231,12 +234,12 @@ def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
     """Start the planned runs in `slots`, as part of the task's race if that is still running."""
     waiting = [run for run in _list_runs(context, task, slots) if run.is_pending]
     for run in waiting:
-        if not run.is_pending_in_race:
+        if not run.is_resumable_by_race:
             _resume_revision_run(context, task, run)
     remaining = [
         run.slot
         for run in waiting
-        if run.is_pending_in_race and not _run_in_active_race(context, task, run.slot)
+        if run.is_resumable_by_race and not _try_run_in_active_race(context, task, run.slot)
     ]
     if remaining:
         run_race_slots(context, task, remaining)
@@ -245,7 +248,7 @@ def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
 def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
     """Resume a run whose agent asked a question while addressing a review comment."""
     space = context.space
-    first_run, _ = resume.trace_questions(space, run)[0]
+    first_run, _ = resume.list_questions_leading_to_run(space, run)[0]
     remarks = list_comments_for_run(space.refresh_view(), task.id, space.replica, first_run.slot)
     try:
         run_single_attempt(context, task, remarks[0].candidate, run.slot)
@@ -263,7 +266,7 @@ def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:
     return [run for run in local_runs if run.slot in slots]
 
 
-def _describe_run(context: Context, run: Run) -> ResumedRun:
+def _build_resumed_run_model(context: Context, run: Run) -> ResumedRun:
     space = context.space
     question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
     candidate = (

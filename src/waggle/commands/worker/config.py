@@ -105,8 +105,8 @@ def resolve_policy(
         context.emit("warning", warning)
     effective_policy = policy.tighten_policy(
         loaded_policy.policy,
-        tests=tuple(map(context.resolve_typed_command, request.test)),
-        setup=request.setup and context.resolve_typed_command(request.setup),
+        tests=tuple(map(context.make_cwd_command_portable, request.test)),
+        setup=request.setup and context.make_cwd_command_portable(request.setup),
         agents=request.agent,
         daily_budget=request.budget,
     )

@@ -73,9 +73,9 @@ def resume(context: Context) -> Paused:
 def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paused:
     space = context.space
     key = context.load_operator_key()
-    timestamp = space.next_decision_time(pauses.get_last_decision_ms(space.refresh_view()))
+    timestamp = space.next_decision_time(pauses.get_last_pause_or_resume_ms(space.refresh_view()))
     unsigned = WorkPause(over=over, reason=reason, made=timestamp, operator="", signature="")
-    context.append(statements.sign_statement(key, unsigned, unsigned.said(space.name)))
+    context.append(statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name)))
     space.commit_journal()
     active_pause = pauses.find_active_pause(space.refresh_view())
     return Paused(

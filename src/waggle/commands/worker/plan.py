@@ -153,9 +153,9 @@ def plan(
     some or none of the tasks. Nothing is added without your confirmation.
     """
     clients.resolve_agent_spec(agent)  # fail early if the agent is invalid
-    tests = tuple(map(context.resolve_typed_command, test))
+    tests = tuple(map(context.make_cwd_command_portable, test))
     ensure_store(context)
-    key = context.get_journal_key()
+    key = context.get_stored_idempotency_key()
     name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
     path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
     cached = read_cache_file(f"{path}.json", Proposal) if key else None
@@ -164,12 +164,14 @@ def plan(
         write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
         _save_plan(path, proposal.lines)
     selected = (
-        range(1, len(proposal.lines) + 1) if yes else _prompt_for_tasks(context, proposal.lines)
+        range(1, len(proposal.lines) + 1)
+        if yes
+        else _ask_user_which_tasks_to_add(context, proposal.lines)
     )
     tasks, not_read = _add_selected_tasks(context, path, proposal.lines, selected, tests)
     return Planned(
         agent=proposal.agent,
-        tasks=[_describe_proposed_task(line, tasks.get(line.seq)) for line in proposal.lines],
+        tasks=[_build_proposed_task_model(line, tasks.get(line.seq)) for line in proposal.lines],
         not_read=[*proposal.not_read, *not_read],
         left_out=proposal.left_out,
         added=len(tasks),
@@ -183,7 +185,7 @@ def plan(
 def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
     relative_path = os.path.relpath(path, context.cwd)
     arguments = ["import", min(relative_path, path, key=len)]
-    return context.format_command(
+    return context.format_follow_up_command(
         shlex.join([*arguments, *(argument for test in tests for argument in ("--test", test))])
     )
 
@@ -198,7 +200,7 @@ def _request_proposal(context: Context, goal: str, agent: str, path: str) -> Pro
             "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
         )
     base, test_env = (
-        commits.resolve_head_commit(context.current_repository),
+        commits.resolve_head_commit(context.cwd_repository),
         sandbox_options.build_test_environment(context, sandbox_options.SandboxOptions()),
     )
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
@@ -257,7 +259,7 @@ def parse_proposal(answer: ClientAnswer) -> Proposal:
     lines, invalid = list[QueueLine](), list[NotRead]()
     for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
         try:
-            lines.append(_sanitize_line(parse_line(row)))
+            lines.append(_keep_allowed_task_fields(parse_line(row)))
         except LineError as error:
             invalid.append(NotRead(line=number, text=row, reason=str(error)))
     numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
@@ -280,7 +282,7 @@ def parse_proposal(answer: ClientAnswer) -> Proposal:
     )
 
 
-def _sanitize_line(line: QueueLine) -> QueueLine:
+def _keep_allowed_task_fields(line: QueueLine) -> QueueLine:
     """Keep only the fields that an agent may set. Raise LineError if the title is invalid."""
     title = escape_invisible(line.title)
     if not title:
@@ -299,7 +301,7 @@ def _save_plan(path: str, lines: Sequence[QueueLine]) -> None:
 # --- selecting -----------------------------------------------------------------------------------
 
 
-def _prompt_for_tasks(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
+def _ask_user_which_tasks_to_add(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
     """Ask the user at the terminal which tasks to add, and return their numbers."""
     rows = [_format_task_row(line.seq, line.title, line.depends) for line in lines]
     prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
@@ -347,7 +349,7 @@ def _add_selected_tasks(
     return ids_by_number, imported.not_read
 
 
-def _describe_proposed_task(line: QueueLine, task: str | None) -> ProposedShape:
+def _build_proposed_task_model(line: QueueLine, task: str | None) -> ProposedShape:
     return ProposedShape(
         number=int(line.seq),
         title=line.title,

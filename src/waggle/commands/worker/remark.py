@@ -69,7 +69,7 @@ class SentBack(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _format_sent_back(result: SentBack) -> Iterator[str]:
+def _format_revision_result(result: SentBack) -> Iterator[str]:
     task = shorten_id(result.task)
     if result.result is None:
         note = f": {sanitize_line(result.note, 400)}" if result.note else ""
@@ -100,7 +100,7 @@ def _format_sent_back(result: SentBack) -> Iterator[str]:
 @operation(
     "remark",
     example='waggle remark claude "good, but rename this" --at ferry/fares.py:12',
-    show=_format_sent_back,
+    show=_format_revision_result,
     writes=True,
     progress_style="race",
     status=lambda result: 0 if result.passed else EXIT_FAILED,
@@ -147,14 +147,14 @@ def remark(
             context.space, task.id
         ):  # ensures that none of these runs is active
             end_abandoned_runs(context, task)
-    slot = _record_comments_and_run(
-        context, comments, run_planning.plan_next_run(context.space, task.id, spec), origin
+    slot = _record_comments_and_plan_run(
+        context, comments, run_planning.build_next_run_plan(context.space, task.id, spec), origin
     )
     if origin.worked:
         run_single_attempt(context, task, candidate_id, slot)
-    elif not _run_in_active_race(context, task, slot):
+    elif not _try_run_in_active_race(context, task, slot):
         run_race_slots(context, task, (slot,))
-    return _describe_revision(context, task, candidate_id, slot)
+    return _build_revision_result(context, task, candidate_id, slot)
 
 
 def _require_trusted_author(context: Context, author: str) -> None:
@@ -258,14 +258,14 @@ def _parse_location(
     )
 
 
-def _record_comments_and_run(
+def _record_comments_and_plan_run(
     context: Context, comments: Sequence[Remark], plan: RunPlan, origin: CandidateOrigin
 ) -> int:
     """Append the comments and the run that addresses them, and return the run's slot.
 
     If the idempotency key was used before, return the slot from the first call.
     """
-    before = context.previous_write
+    before = context.earlier_write_with_same_key
     if before is not None:
         return context.read_recorded_body(before, Remark).slot
     if origin.worked:
@@ -278,12 +278,12 @@ def _record_comments_and_run(
 # --- joining a running race ----------------------------------------------------------------------
 
 
-def _run_in_active_race(context: Context, task: Task, slot: int) -> bool:
+def _try_run_in_active_race(context: Context, task: Task, slot: int) -> bool:
     """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
     space = context.space
     if not race_status.is_race_running(space, task.id):
         return False
-    stop_requests.send_request(space, task.id, "begin", slot)
+    stop_requests.write_request_file(space, task.id, "begin", slot)
     context.emit("going_on", "other agents are still running, so it joins their race", task.id)
     try:
         return context.run_async(_wait_for_run(context, task, slot))
@@ -324,7 +324,7 @@ def _get_run(context: Context, task: Task, slot: int) -> Run:
 # --- the outcome ---------------------------------------------------------------------------------
 
 
-def _describe_revision(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
+def _build_revision_result(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
     space, repository = context.space, context.repository
     run = _get_run(context, task, slot)
     ballot = leaderboard.load_ballot(space, task.id)

@@ -52,7 +52,7 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 
 def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
     test_env, _ = build_race_environments(context, RaceRequest())
-    tests, review = _prepare_queue_tests(context, task, test_env)
+    tests, review = _load_queue_tests_and_policy(context, task, test_env)
     delivery_context = DeliveryContext(
         space=context.space,
         by=context.agent,
@@ -86,12 +86,12 @@ def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot
     ].remove_run_dirs()
 
 
-def _prepare_queue_tests(
+def _load_queue_tests_and_policy(
     context: Context, task: Task, test_env: TestEnvironment
 ) -> tuple[QueueTests, policy.WorkPolicy]:
     """Return the queue's tests as local workers run them, and the target's policy."""
     settings = target.load_settings(context.repository.store_dir) or WorkSettings()
-    onto = target.resolve_target(context.repository, settings.onto, context.environ).commit
+    onto = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
     work_policy = policy.read_policy(context.repository, onto).policy
     setup = settings.setup or work_policy.setup
     directory = get_race_dir(context.worktrees_dir, context.space, task)
@@ -101,7 +101,7 @@ def _prepare_queue_tests(
         or detect_test_commands(context, setup=setup)
     )
     tests = build_tests(context, test_env, WorkSettings(tests=commands, setup=setup), directory)
-    context.run_async(tests.set_baseline(onto))
+    context.run_async(tests.establish_baseline(onto))
     return tests, work_policy
 
 
@@ -112,7 +112,7 @@ def end_abandoned_runs(context: Context, task: Task) -> None:
     """
     space = context.space
     for run in list_runs(space.refresh_view(), task.id, space.replica):
-        is_abandoned = run.status is None and not run.is_pending_in_race
+        is_abandoned = run.status is None and not run.is_resumable_by_race
         if is_abandoned and list_comments_for_run(
             space.refresh_view(), task.id, space.replica, run.slot
         ):

@@ -110,7 +110,7 @@ def build_queue_summary(context: Context) -> Morning | None:
     ]
     candidates = [task.result for task in cached.tasks.values() if task.result]
     verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
-    tasks = _describe_tasks(cached, titles, verdicts)
+    tasks = _build_waiting_task_models(cached, titles, verdicts)
     by_candidate = {task.result: task for task in tasks}
     results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
 
@@ -136,7 +136,7 @@ def build_queue_summary(context: Context) -> Morning | None:
     )
 
 
-def _describe_tasks(
+def _build_waiting_task_models(
     cached: CachedStatus, titles: Mapping[str, str], verdicts: Mapping[str, Verdict]
 ) -> list[WaitingTask]:
     """Describe all tasks, starting with those that block the most others."""
@@ -180,7 +180,9 @@ def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -
 def format_queue_summary(summary: Morning) -> Iterator[str]:
     """Yield the queue's state, starting with what needs a person. Reasons are never truncated."""
     for task in summary.failed[:ROWS_MAX]:
-        yield from verdict_text.format_with_reason(_format_heading("failed", task), task.why)
+        yield from verdict_text.format_heading_with_reason(
+            _format_heading("failed", task), task.why
+        )
     if len(summary.failed) > ROWS_MAX:
         yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
     yield from format_questions(summary.questions)
@@ -219,7 +221,7 @@ def _format_heading(label: str, task: WaitingTask) -> str:
 def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
     for task in reviews[:REVIEWS_MAX]:
         yield _format_heading("review", task)
-        yield from verdict_text.format_with_reason("  needs review", task.why)
+        yield from verdict_text.format_heading_with_reason("  needs review", task.why)
         evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
         yield from (f"  {line}" for line in evidence)
     if len(reviews) > REVIEWS_MAX:
@@ -242,7 +244,7 @@ def _format_landing(summary: Morning) -> Iterator[str]:
         )
     if summary.verdicts:
         yield f"  {verdict_text.format_counts(summary.verdicts)}"
-    yield from _format_unproven(summary.results)
+    yield from _format_unverified_candidates(summary.results)
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
         yield f"  added packages: {format_truncated_list(packages, 10)}"
@@ -252,11 +254,11 @@ def _format_landing(summary: Morning) -> Iterator[str]:
         )
 
 
-def _format_unproven(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
+def _format_unverified_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
     """Yield the candidates that would land although no test proves them."""
     unproven: dict[tuple[str, str], list[WaitingTask]] = {}
     for task in tasks_to_land:
-        if caveat := verdict_text.format_caveat(task.verdict):
+        if caveat := verdict_text.format_unverified_warning(task.verdict):
             unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
     for (label, caveat), tasks in unproven.items():
         yield f"  {label}: {caveat}"

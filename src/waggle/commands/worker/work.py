@@ -15,8 +15,8 @@ from waggle.agents.events import Event
 from waggle.commands import sandbox_options
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
-from waggle.commands.landing.background_sync import sync_remotes
-from waggle.commands.landing.output import BranchShape, describe_branch, format_branch
+from waggle.commands.landing.background_sync import sync_and_get_next_delay
+from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.operation import operation
 from waggle.commands.worker.config import WorkRequest, create_worker_factory, resolve_policy
 from waggle.errors import EXIT_FAILED, WaggleError
@@ -45,9 +45,9 @@ class Worked(Model, frozen=True, kw_only=True):
     branch: BranchShape
 
 
-def _format_worked(result: Worked) -> Iterator[str]:
+def _format_queue_run_result(result: Worked) -> Iterator[str]:
     yield f"started {format_count(result.started, 'agent run')}"
-    yield from format_branch(result.branch)
+    yield from format_branch_status(result.branch)
     if result.branch.results and not result.branch.stuck:
         yield (
             f"next: `waggle next` shows what would land, `waggle land` updates {result.branch.onto}"
@@ -57,7 +57,7 @@ def _format_worked(result: Worked) -> Iterator[str]:
 @operation(
     "work",
     example="waggle work --agent claude --agent codex --until 07:00",
-    show=_format_worked,
+    show=_format_queue_run_result,
     progress_style="events",
     status=lambda result: EXIT_FAILED if result.branch.counts.get("failed") else 0,
     race_refusal="a running agent cannot start other agents",
@@ -67,13 +67,14 @@ def work(context: Context, request: WorkRequest) -> Worked:
 
     Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
     updates your branch to it. An agent with no task left joins another agent's task, and the first
-    passing candidate is accepted; --no-join turns that off.
+    passing candidate is accepted; --no-join turns that off. If the repository has a remote, the
+    worker builds on the remote's branch and syncs waggle's log with it.
     """
     until_ms = _parse_until(request.until, context.runtime.now_ms())
     ensure_store(context)
     context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
     repository = context.repository
-    onto = target.resolve_target(repository, request.onto or "", context.environ)
+    onto = target.fetch_target_branch(repository, request.onto or "", context.environ)
     loaded_policy = policy.read_policy(repository, onto.commit)
     effective_policy = resolve_policy(context, request, loaded_policy)
     options = sandbox_options.SandboxOptions(
@@ -189,7 +190,7 @@ async def _run_worker(
         repository=context.repository,
         environ=context.environ,
         open_space=context.open_space,
-        sync=partial(sync_remotes, context, {}),
+        sync=partial(sync_and_get_next_delay, context, {}),
         reload_config=worker_factory.reload_config,
         now_ms=context.runtime.now_ms,
         random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
@@ -205,4 +206,4 @@ async def _run_worker(
         finished.set()
         await watcher
     context.space.commit_journal()
-    return summary, describe_branch(context.space, summary.snapshot)
+    return summary, build_branch_model(context.space, summary.snapshot)

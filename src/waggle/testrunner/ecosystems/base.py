@@ -61,7 +61,7 @@ class FinishedRun(Struct, frozen=True, kw_only=True):
     project: Project
 
     @property
-    def subprojects(self) -> Iterator[tuple[str, Project]]:
+    def projects_by_working_dir(self) -> Iterator[tuple[str, Project]]:
         """The directories that the command changes to, followed by the root, which is ""."""
         for directory in (*_CD_TARGET.findall(self.command), ""):
             yield (
@@ -161,7 +161,7 @@ class BaseTree(Struct, frozen=True, kw_only=True):
     installed: frozenset[str] = frozenset()
     """The modules that are installed in the test environment."""
 
-    def is_work(self, path: str) -> bool:
+    def is_candidate_work(self, path: str) -> bool:
         """Return whether `path` counts as a candidate's work."""
         return path in self.paths
 
@@ -187,7 +187,7 @@ class Ecosystem:
     restore_inline_tests: Callable[[bytes, bytes], bytes] | None = None
     """Returns a candidate's source with the base's tests, for files that contain both."""
 
-    def is_driver(self, base: BaseTree, path: str) -> bool | None:
+    def configures_or_replaces_runner(self, base: BaseTree, path: str) -> bool | None:
         """Return whether `path` configures or replaces a runner, given the files around it."""
 
     def list_installed_modules(
@@ -216,7 +216,7 @@ class Ecosystem:
     compiled_test_patterns: tuple[str, str] | None = None
     """Patterns of the path and the text of compiled tests, which no command names."""
 
-    def extract_commands(self, path: str, text: str) -> str | None:
+    def extract_manifest_commands(self, path: str, text: str) -> str | None:
         """Return the commands in a manifest, or None if `path` is not one of its manifests."""
 
     # --- how its tests are run (detect.py) --------------------------------------------------------
@@ -237,7 +237,7 @@ class Ecosystem:
         """Return a hint to install the dependencies in every directory where the tests run."""
         setups = {
             directory: setup
-            for directory, item in run.subprojects
+            for directory, item in run.projects_by_working_dir
             if (setup := self.find_setup_command(item))
         }
         nested_setups = [
@@ -254,7 +254,7 @@ class Ecosystem:
         """Return `command`, adjusted to use the environment that `setup` creates."""
         return command
 
-    def preserve_reporters(self, command: str) -> str:
+    def adapt_command_to_keep_reporters(self, command: str) -> str:
         """Return `command`, adjusted so that it does not disable the reporters."""
         return command
 
@@ -281,7 +281,7 @@ class Ecosystem:
     def find_blocker(self, run: FinishedRun) -> Blocker | None:
         """Return any other blocker that takes more than an error pattern to detect."""
 
-    def exclude_test_files(self, command: str, files: Iterable[str]) -> str | None:
+    def build_command_excluding_files(self, command: str, files: Iterable[str]) -> str | None:
         """Return a variant of `command` that skips `files`, which fail to load."""
 
     # --- test cases (reporting/) ------------------------------------------------------------------
@@ -318,6 +318,6 @@ def format_setup_hint(setup: str | None, test: str = "") -> str:
     )
 
 
-def summarize_paths(paths: Sequence[str]) -> str:
+def format_first_path_and_count(paths: Sequence[str]) -> str:
     """Return the first of `paths` and the number of others."""
     return paths[0] if len(paths) == 1 else f"{paths[0]} and {len(paths) - 1} more"

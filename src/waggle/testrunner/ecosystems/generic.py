@@ -12,7 +12,7 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
     TestScriptFormat,
-    summarize_paths,
+    format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.expected_values import make_wrong_literal
 from waggle.testrunner.ecosystems.project_files import Project
@@ -77,7 +77,8 @@ class _Generic(Ecosystem):
                 tests = [name for name in tests if name.count("/") == tests[0].count("/")]
                 directories = dict.fromkeys(os.path.dirname(name) or "." for name in tests)
                 return TestCommand(
-                    command=f"{runner} {shlex.join(directories)}", reason=summarize_paths(tests)
+                    command=f"{runner} {shlex.join(directories)}",
+                    reason=format_first_path_and_count(tests),
                 )
         return None
 

@@ -91,9 +91,9 @@ def _merge_pom(base: bytes | None, candidate: bytes) -> bytes | None:
     if namespace:
         ET.register_namespace("", namespace[1:-1])
     return encode_merged(
-        _to_comparable(merged),
-        (_to_comparable(old), base),
-        (_to_comparable(new), candidate),
+        _xml_to_comparable_dict(merged),
+        (_xml_to_comparable_dict(old), base),
+        (_xml_to_comparable_dict(new), candidate),
         lambda _: _encode_xml(merged),
     )
 
@@ -113,7 +113,7 @@ def _merge_versions(before: ET.Element | None, after: ET.Element | None) -> ET.E
     return merged
 
 
-def _to_comparable(element: ET.Element) -> dict[str, Any]:
+def _xml_to_comparable_dict(element: ET.Element) -> dict[str, Any]:
     """Return `element` as a dict, so that the order of its children does not matter."""
     return {
         str(child.tag): _canonicalize_xml(child) for child in element if isinstance(child.tag, str)
@@ -156,7 +156,9 @@ class _Java(Ecosystem):
                 else "mvn"
             )
             combinable = (
-                has_tests and project.can_run("mvn") and project.find_existing("target") is not None
+                has_tests
+                and project.is_program_installed("mvn")
+                and project.find_existing("target") is not None
             )
             return TestCommand(
                 command=f"{program} -o -B test", reason="pom.xml", combinable=combinable
@@ -238,14 +240,16 @@ class _Java(Ecosystem):
             canaries = _CANARIES.format(
                 # Keep the license header, which some builds require in every file.
                 head=text[: package.end()] if package else "",
-                container=reporter_env.canary_container,
+                container=reporter_env.canary_container_name,
                 api=api[0],
                 asserts=api[1],
                 passes=reporter_env.passing_canary,
                 fails=reporter_env.failing_canary,
             )
             reporter_env.write_text(
-                os.path.join(os.path.dirname(path), f"{reporter_env.canary_container}Test.java"),
+                os.path.join(
+                    os.path.dirname(path), f"{reporter_env.canary_container_name}Test.java"
+                ),
                 canaries,
             )
         return {}

@@ -133,7 +133,7 @@ class CaseTable(NamedTuple):
     """For each case, its values by variable name."""
 
 
-def expand_arguments(
+def expand_arguments_per_case(
     call: CallInTest, tables: Sequence[CaseTable], names: frozenset[str]
 ) -> Iterator[str]:
     """Yield the literal argument lists of `call`, one for each case of its enclosing table."""
@@ -194,7 +194,7 @@ def parse_table_rows(
     return [dict(zip(names, row, strict=False)) for row in rows]
 
 
-def vary_call(call: TestCall) -> Iterator[TestCall]:
+def generate_call_variants(call: TestCall) -> Iterator[TestCall]:
     """Yield variants of `call`, each with one value changed."""
     for arguments in _vary_arguments(call.arguments):
         yield msgspec.structs.replace(call, arguments=arguments)

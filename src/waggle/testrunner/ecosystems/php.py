@@ -29,7 +29,7 @@ class _Php(Ecosystem):
             project.find_existing(*_SETTINGS),
             project.find_existing("vendor/bin/phpunit"),
         )
-        combinable = bool(vendored) or project.can_run("phpunit")
+        combinable = bool(vendored) or project.is_program_installed("phpunit")
         return (
             TestCommand(command=vendored or "phpunit", reason=settings, combinable=combinable)
             if settings

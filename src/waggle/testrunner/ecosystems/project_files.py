@@ -46,7 +46,7 @@ class Project:
         except OSError:  # treat an unreadable file as missing
             return ""
 
-    def read_table(self, name: str) -> dict[str, object]:
+    def read_toml_or_json(self, name: str) -> dict[str, object]:
         """Return the content of a TOML or JSON file, or {} if it is malformed."""
         try:
             text = self.read_text(name)
@@ -81,7 +81,7 @@ class Project:
         path = self.environ.get("PATH", os.defpath)
         return next((name for name in names if shutil.which(name, path=path)), None)
 
-    def can_run(self, program: str) -> bool:
+    def is_program_installed(self, program: str) -> bool:
         """Return whether `program` is installed. Assume so if the environment is unknown."""
         return not self.environ or self.find_program(program) is not None
 

@@ -73,14 +73,16 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
     """
 
     @property
-    def canary_container(self) -> str:
+    def canary_container_name(self) -> str:
         """The name of a class or module for both canary tests. It contains neither's name."""
         return f"In{self.passing_canary[1:]}"
 
     def fill_canary_names(self, template: str) -> str:
         """Substitute the canary names for {passes}, {fails} and {container} in `template`."""
         return template.format(
-            passes=self.passing_canary, fails=self.failing_canary, container=self.canary_container
+            passes=self.passing_canary,
+            fails=self.failing_canary,
+            container=self.canary_container_name,
         )
 
     def read_text(self, path: str) -> str | None:

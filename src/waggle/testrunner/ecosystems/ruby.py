@@ -41,14 +41,14 @@ class _Ruby(Ecosystem):
             command, reason = f"{bundled}rake test", "Rakefile has tests"
         else:
             return None
-        combinable = project.can_run(command.partition(" ")[0])
+        combinable = project.is_program_installed(command.partition(" ")[0])
         return TestCommand(command=command, reason=reason, combinable=combinable)
 
     def find_setup_command(self, project: Project) -> str | None:
         return "bundle install" if project.find_existing("Gemfile") else None
 
     def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
-        for _, project in run.subprojects:
+        for _, project in run.projects_by_working_dir:
             files = (name for name in project.files if os.sep not in name)
             texts = (
                 project.read_text(name) for name in files if name.endswith(("Gemfile", ".gemspec"))

@@ -106,7 +106,7 @@ def install_reporters(
 def preserve_reporters(command: str) -> str:
     """Return `command`, adjusted so that it does not disable the reporters."""
     for ecosystem in ECOSYSTEMS:
-        command = ecosystem.preserve_reporters(command)
+        command = ecosystem.adapt_command_to_keep_reporters(command)
     return command
 
 

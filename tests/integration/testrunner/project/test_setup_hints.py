@@ -11,7 +11,10 @@ from waggle.testrunner.detect import suggest_build_options
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.node import NODE
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.python.packages import build_setup_commands, find_declared_package
+from waggle.testrunner.ecosystems.python.packages import (
+    build_setup_and_test_commands,
+    find_declared_package,
+)
 
 PYTEST = "python -m pytest"
 VENV_PIP_INSTALL = "python3 -m venv .venv && .venv/bin/python -m pip install"
@@ -89,7 +92,7 @@ def test_setup_command_matches_the_project_files(name: str, tmp_path: Path) -> N
             if (setup_command := ecosystem.find_setup_command(project))
         ] == [expected][: bool(expected)]
         return
-    setup, test = build_setup_commands(project, command)
+    setup, test = build_setup_and_test_commands(project, command)
     assert setup == expected
     assert test == command.replace("python", ".venv/bin/python" if command == PYTEST else "python")
 
@@ -106,7 +109,7 @@ def test_setup_command_matches_the_project_files(name: str, tmp_path: Path) -> N
 def test_command_is_adapted_to_the_new_environment(
     command: str, prepared: str, tmp_path: Path
 ) -> None:
-    assert build_setup_commands(Project(str(tmp_path), {}), command)[1] == prepared
+    assert build_setup_and_test_commands(Project(str(tmp_path), {}), command)[1] == prepared
 
 
 def test_missing_package_manager_is_run_with_npx(tmp_path: Path) -> None:
@@ -118,7 +121,7 @@ def test_missing_package_manager_is_run_with_npx(tmp_path: Path) -> None:
 def test_new_environment_includes_an_undeclared_pytest(tmp_path: Path) -> None:
     project = Project(write_project(tmp_path, {"requirements.txt": "flask\n"}), {})
     assert (
-        build_setup_commands(project, PYTEST, "flask")[0]
+        build_setup_and_test_commands(project, PYTEST, "flask")[0]
         == f"{VENV_PIP_INSTALL} -r requirements.txt flask pytest"
     )
 
@@ -126,21 +129,21 @@ def test_new_environment_includes_an_undeclared_pytest(tmp_path: Path) -> None:
 def test_nothing_is_installed_without_declared_dependencies(tmp_path: Path) -> None:
     command = "env/bin/python -m unittest"
     bare = Project(write_project(tmp_path, {"a.py": ""}), {})
-    assert build_setup_commands(bare, command)[0] == "python3 -m venv .venv"
+    assert build_setup_and_test_commands(bare, command)[0] == "python3 -m venv .venv"
     project = Project(write_project(tmp_path, {"env/bin/python": ""}), {})
-    assert build_setup_commands(project, command) == ("", command)
+    assert build_setup_and_test_commands(project, command) == ("", command)
 
 
 def test_pip_is_used_if_uv_is_missing(tmp_path: Path) -> None:
     text = '[project]\n[dependency-groups]\ntest = ["pytest"]\n'
     root = write_project(tmp_path, {"pyproject.toml": text, "uv.lock": ""})
-    setup, _ = build_setup_commands(Project(root, {"PATH": "/nowhere"}), PYTEST)
+    setup, _ = build_setup_and_test_commands(Project(root, {"PATH": "/nowhere"}), PYTEST)
     assert setup.endswith("-m pip install -e . --group test")
 
 
 def test_uv_environment_is_installed_with_uv_pip(tmp_path: Path) -> None:
     files = {".venv/bin/python": "", ".venv/pyvenv.cfg": "uv = 0.9\n", "requirements.txt": "x\n"}
-    setup, _ = build_setup_commands(Project(write_project(tmp_path, files), {}), PYTEST)
+    setup, _ = build_setup_and_test_commands(Project(write_project(tmp_path, files), {}), PYTEST)
     assert setup == "uv pip install --python .venv/bin/python -r requirements.txt"
 
 

@@ -69,7 +69,7 @@ class DeviceState:
         """The names of the spaces that have entries."""
         return self.journal.list_spaces()
 
-    def list_tips(self, space: str) -> list[tuple[str, str, int]]:
+    def list_verified_log_tips(self, space: str) -> list[tuple[str, str, int]]:
         """Return (replica, newest segment, last seq) for every verified log."""
         logs = self.journal.get_all_tips(space)
         return [(replica, oid, seq) for replica in logs for oid, seq, _ in logs[replica]]

@@ -35,7 +35,7 @@ def check_unsealed(device: DeviceState) -> Diagnoses:
                 yield make_note(
                     "planned", message, "`waggle sync` finishes it with identical content."
                 )
-        count, since = journal.count_uncommitted(space)
+        count, since = journal.get_uncommitted_count_and_oldest(space)
         if count:
             age = format_age(max(0, device.now_ms - timestamp_to_millis(since)))
             message = (
@@ -52,7 +52,7 @@ def check_ref(device: DeviceState) -> Diagnoses:
     """The log refs point to the verified commits."""
     for space in device.spaces:
         refs = device.objects.refs.list_refs(f"{LOG_REFS}/{space}/")
-        tips = device.list_tips(space)
+        tips = device.list_verified_log_tips(space)
         forked = {replica for replica, _, _ in tips if [tip[0] for tip in tips].count(replica) > 1}
         for replica in sorted(forked):
             message = f"{space}: the log of {replica[:12]} has forked"
@@ -112,7 +112,7 @@ def check_objects(device: DeviceState) -> Diagnoses:
     """The git objects of all logs are present."""
     logs = SegmentReader(device.objects)
     for space in device.spaces:
-        for replica, tip, _ in device.list_tips(space):
+        for replica, tip, _ in device.list_verified_log_tips(space):
             owner = "this device" if replica == device.journal.replica else replica[:12]
             try:
                 for count, (oid, _) in enumerate(logs.walk_backward(tip), start=1):
@@ -150,7 +150,7 @@ def check_clock(device: DeviceState) -> Diagnoses:
         elif ahead > 0:
             message = f"{space}: the clock is {format_age(ahead)} behind this device's last entry"
             yield make_note("clock", message, "No action is needed: entries stay in order.")
-        for replica, tip, _ in device.list_tips(space):
+        for replica, tip, _ in device.list_verified_log_tips(space):
             if replica != device.journal.replica:
                 other_logs += 1
                 future_logs += is_in_future(

@@ -25,7 +25,7 @@ from waggle.store.journal import JOURNAL_FILE
 from waggle.utils.ids import compute_next_hash
 from waggle.utils.text import format_count
 from waggle.view.fast_read import VIEW_DIR
-from waggle.view.view import get_fold_progress
+from waggle.view.view import get_folded_seq_and_faulty_count
 
 
 def check_format(device: DeviceState) -> Diagnoses:
@@ -60,7 +60,7 @@ def check_config(device: DeviceState) -> Diagnoses:
 
 def check_journal(device: DeviceState) -> Diagnoses:
     """The journal is readable."""
-    damage = device.journal.check_integrity()
+    damage = device.journal.find_integrity_problem()
     if damage is not None:
         yield make_error(
             "journal",
@@ -152,7 +152,7 @@ def check_view(device: DeviceState) -> Diagnoses:
         try:
             # Only a URI can open the database read-only, without creating or repairing it.
             with closing(sqlite3.connect(f"file:{quote(path)}?mode=ro", uri=True)) as db:
-                seq, skipped = get_fold_progress(db, device.journal.replica)
+                seq, skipped = get_folded_seq_and_faulty_count(db, device.journal.replica)
         except sqlite3.Error as caught:
             message = f"the view of {space} cannot be read: {caught}"
             yield make_note("view", message, "No action is needed: the next read rebuilds it.")

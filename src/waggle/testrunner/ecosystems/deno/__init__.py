@@ -15,7 +15,7 @@ from waggle.testrunner.ecosystems.base import (
     OutputPatterns,
     RunnerSummary,
     TestCommand,
-    summarize_paths,
+    format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.expected_values import (
     ARGUMENT_PATTERN,
@@ -53,8 +53,8 @@ class _Deno(Ecosystem):
 
     def find_test_command(self, project: Project) -> TestCommand | None:
         marker = project.find_existing(*self.markers) or ""
-        combinable = project.can_run("deno")
-        if get_nested(project.read_table(marker), "tasks", "test"):
+        combinable = project.is_program_installed("deno")
+        if get_nested(project.read_toml_or_json(marker), "tasks", "test"):
             return TestCommand(
                 command="deno task test",
                 reason=f"{marker} has a `test` task",
@@ -66,7 +66,7 @@ class _Deno(Ecosystem):
             return None
         return TestCommand(
             command="deno test -A --cached-only",
-            reason=summarize_paths(tests),
+            reason=format_first_path_and_count(tests),
             combinable=combinable,
         )
 
@@ -95,7 +95,7 @@ class _Deno(Ecosystem):
     ) -> dict[str, str]:
         is_deno_project = any(os.path.basename(path) in self.markers for path in reporter_env.files)
         canaries = _CANARIES.format(
-            container=reporter_env.canary_container,
+            container=reporter_env.canary_container_name,
             passes=reporter_env.passing_canary,
             fails=reporter_env.failing_canary,
         )

@@ -43,7 +43,7 @@ class _Go(Ecosystem):
     lock_files = ("go.sum",)
     manifest_mergers = ((r"go\.mod", _merge_go_mod),)
 
-    def is_driver(self, base: BaseTree, path: str) -> bool:
+    def configures_or_replaces_runner(self, base: BaseTree, path: str) -> bool:
         """Return whether `path` creates a vendor directory, which Go would search first."""
         return path.startswith("vendor/") and not any(
             base_path.startswith("vendor/") for base_path in base.paths
@@ -53,7 +53,7 @@ class _Go(Ecosystem):
     markers = ("go.mod", "go.work")
 
     def find_test_command(self, project: Project) -> TestCommand | None:
-        combinable = project.can_run("go") and any(
+        combinable = project.is_program_installed("go") and any(
             name.endswith("_test.go") for name in project.files
         )
         used = re.findall(r"^\s*(?:use\s+)?(\.\S*)\s*$", project.read_text("go.work"), re.MULTILINE)

@@ -85,12 +85,12 @@ def _find_calls(sources: Sources) -> list[TestCall]:
         tables = list(_find_case_tables(tokens))
         for call in literals.find_calls(tokens):
             if len(call.path) <= 2 and call.path[-1] in functions.get(location, ()):
-                argument_lists = literals.expand_arguments(call, tables, _LITERAL_NAMES)
+                argument_lists = literals.expand_arguments_per_case(call, tables, _LITERAL_NAMES)
                 calls += [
                     TestCall("go", location, call.path[-1], arguments)
                     for arguments in argument_lists
                 ]
-    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
+    return add_variants(list(dict.fromkeys(calls)), literals.generate_call_variants)
 
 
 def _write_probe(

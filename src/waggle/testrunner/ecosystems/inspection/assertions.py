@@ -82,7 +82,7 @@ class _AssertionCounter:
         functions = [(path, scope) for path, scopes in files.items() for scope in scopes]
         self._entries = [(path, scope) for path, scope in functions if scope.is_entry]
         for path, scope in functions:
-            self._count_scope(path, scope, 0)
+            self._count_assertions_in_scope(path, scope, 0)
         self.uncalled = [
             (path, scope)
             for path, scope in functions
@@ -97,17 +97,23 @@ class _AssertionCounter:
 
     def count_assertions(self, roots: list[tuple[str, Scope]]) -> int:
         """Return the assertions of all tests, plus those of the functions in `roots`."""
-        return sum(self._count_scope(path, scope, 0) for path, scope in (*self._entries, *roots))
+        return sum(
+            self._count_assertions_in_scope(path, scope, 0)
+            for path, scope in (*self._entries, *roots)
+        )
 
-    def _count_scope(self, path: str, scope: Scope, depth: int) -> int:
+    def _count_assertions_in_scope(self, path: str, scope: Scope, depth: int) -> int:
         key = (path, scope.position if scope.name else -1)
         if key not in self._counts and depth < CALL_DEPTH_MAX:
             self._counts[key] = 0  # what a recursive call counts
-            counts = [use.repeats * self._count_use(path, scope, use, depth) for use in scope.uses]
+            counts = [
+                use.repeats * self._count_assertions_for_use(path, scope, use, depth)
+                for use in scope.uses
+            ]
             self._counts[key] = sum(counts)
         return self._counts.get(key, 0)
 
-    def _count_use(self, path: str, caller: Scope, use: Use, depth: int) -> int:
+    def _count_assertions_for_use(self, path: str, caller: Scope, use: Use, depth: int) -> int:
         suffix = posixpath.splitext(path)[1]
         definitions = self._definitions.get(use.name, [])
         local = [scope for defining_path, scope in definitions if defining_path == path]
@@ -122,7 +128,7 @@ class _AssertionCounter:
         if callee is caller or callee.is_entry:
             return use.assertions
         self._called.add((path, callee.position))
-        return self._count_scope(path, callee, depth + 1)
+        return self._count_assertions_in_scope(path, callee, depth + 1)
 
 
 def _is_same_language(path: str, suffix: str) -> bool:

@@ -107,7 +107,7 @@ def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
         return False
 
 
-def has_known_comments(path: str) -> bool:
+def has_known_comment_syntax(path: str) -> bool:
     """Return whether comments can be distinguished from code in the language of `path`."""
     return path.endswith((*PYTHON_SUFFIXES, *_SYNTAXES))
 

@@ -40,7 +40,7 @@ class _Statement(Struct):
     variable: str = ""
 
 
-def reduce_makefiles(makefiles: Mapping[str, str], script: str) -> dict[str, str]:
+def strip_unreachable_rules(makefiles: Mapping[str, str], script: str) -> dict[str, str]:
     """Return each of `makefiles` without what the command lines in `script` cannot reach.
 
     The files share one namespace, since they may include or call each other.

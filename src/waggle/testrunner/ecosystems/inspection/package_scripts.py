@@ -26,7 +26,7 @@ _ALIASES = {
 }  # fmt: skip
 
 
-def reduce_packages(packages: Mapping[str, str], script: str) -> dict[str, str]:
+def strip_unreachable_scripts(packages: Mapping[str, str], script: str) -> dict[str, str]:
     """Return each of `packages` with only the scripts and runners that `script` can reach."""
     manifests = {path: _parse_manifest(text) for path, text in packages.items()}
     reached: dict[str, dict[str, object]] = {}

@@ -21,7 +21,7 @@ _Function = ast.FunctionDef | ast.AsyncFunctionDef
 def read_scopes(module: ast.Module) -> list[Scope]:
     """Return the top level of `module`, followed by its functions."""
     reader = _ScopeReader()
-    reader.read_block(module.body, reader.scopes[0], 1)
+    reader.record_uses_and_detect_exit(module.body, reader.scopes[0], 1)
     return reader.scopes
 
 
@@ -30,7 +30,9 @@ class _ScopeReader:
         self.scopes = [Scope("", 0, is_entry=True)]
         self._tables: dict[str, int] = {}
 
-    def read_block(self, block: Sequence[ast.stmt], scope: Scope, repeats: int) -> bool:
+    def record_uses_and_detect_exit(
+        self, block: Sequence[ast.stmt], scope: Scope, repeats: int
+    ) -> bool:
         """Record what `block` uses. Return whether it always leaves the enclosing block."""
         return repeats > 0 and any(self._read_statement(node, scope, repeats) for node in block)
 
@@ -39,44 +41,56 @@ class _ScopeReader:
             case ast.FunctionDef() | ast.AsyncFunctionDef():
                 self._read_function(node, repeats if not scope.name else 1)
             case ast.ClassDef():
-                self.read_block(node.body, scope, repeats * self._count_cases(node.decorator_list))
+                self.record_uses_and_detect_exit(
+                    node.body, scope, repeats * self._count_parametrized_cases(node.decorator_list)
+                )
             case ast.If() | ast.While():
                 self._read_expression(node.test, scope, repeats)
-                value = _evaluate_constant(node.test)
-                ends = value is False or self.read_block(node.body, scope, repeats)
-                ends &= value is True or self.read_block(node.orelse, scope, repeats)
+                value = _get_constant_truth_value(node.test)
+                ends = value is False or self.record_uses_and_detect_exit(node.body, scope, repeats)
+                ends &= value is True or self.record_uses_and_detect_exit(
+                    node.orelse, scope, repeats
+                )
                 return ends and isinstance(node, ast.If)
             case ast.For() | ast.AsyncFor():
                 self._read_expression(node.iter, scope, repeats)
-                self.read_block(node.body, scope, repeats * self._count_rows(node.iter))
-                self.read_block(node.orelse, scope, repeats)
+                self.record_uses_and_detect_exit(
+                    node.body, scope, repeats * self._count_rows(node.iter)
+                )
+                self.record_uses_and_detect_exit(node.orelse, scope, repeats)
             case ast.With() | ast.AsyncWith():
                 return self._read_with(node, scope, repeats)
             case ast.Try() | ast.TryStar():
                 return self._read_try(node, scope, repeats)
             case ast.Match():
                 for case in node.cases:
-                    self.read_block(case.body, scope, repeats)
+                    self.record_uses_and_detect_exit(case.body, scope, repeats)
             case _:
                 return self._read_simple_statement(node, scope, repeats)
         return False
 
     def _read_function(self, node: _Function, repeats: int) -> None:
-        is_entry = bool(_ENTRY.match(node.name)) or "fixture" in map(_get_name, node.decorator_list)
+        is_entry = bool(_ENTRY.match(node.name)) or "fixture" in map(
+            _get_unqualified_name, node.decorator_list
+        )
         scope = Scope(node.name, node.lineno, is_entry)
         self.scopes.append(scope)
         outer = dict(self._tables)
-        self.read_block(node.body, scope, repeats * self._count_cases(node.decorator_list))
+        self.record_uses_and_detect_exit(
+            node.body, scope, repeats * self._count_parametrized_cases(node.decorator_list)
+        )
         self._tables = outer
 
     def _read_with(self, node: ast.With | ast.AsyncWith, scope: Scope, repeats: int) -> bool:
         managers = [item.context_expr for item in node.items]
         for manager in managers:
             self._read_expression(manager, scope, repeats)
-            is_suppress = isinstance(manager, ast.Call) and _get_name(manager) == "suppress"
+            is_suppress = (
+                isinstance(manager, ast.Call) and _get_unqualified_name(manager) == "suppress"
+            )
             if is_suppress and _catches_assertions(manager):
                 return False
-        ends = self.read_block(node.body, scope, repeats)
+        ends = self.record_uses_and_detect_exit(node.body, scope, repeats)
         return ends and not any(isinstance(child, ast.Raise) for child in ast.walk(node))
 
     def _read_try(self, node: ast.Try | ast.TryStar, scope: Scope, repeats: int) -> bool:
@@ -84,19 +98,23 @@ class _ScopeReader:
             (handler.type is None or _catches_assertions(handler.type)) and not _can_fail(handler)
             for handler in node.handlers
         )
-        ends = not is_swallowed and self.read_block([*node.body, *node.orelse], scope, repeats)
+        ends = not is_swallowed and self.record_uses_and_detect_exit(
+            [*node.body, *node.orelse], scope, repeats
+        )
         if is_swallowed:
-            self.read_block(node.orelse, scope, repeats)
+            self.record_uses_and_detect_exit(node.orelse, scope, repeats)
         for handler in node.handlers:
-            ends &= self.read_block(handler.body, scope, repeats)
-        return self.read_block(node.finalbody, scope, repeats) or ends
+            ends &= self.record_uses_and_detect_exit(handler.body, scope, repeats)
+        return self.record_uses_and_detect_exit(node.finalbody, scope, repeats) or ends
 
     def _read_simple_statement(self, node: ast.stmt, scope: Scope, repeats: int) -> bool:
         self._read_expression(node, scope, repeats)
         match node:
             case ast.Assert(test=test):
                 scope.uses.append(Use("", node.lineno, repeats, _count_conditions(test)))
-            case ast.Raise(exc=ast.expr() as error) if _get_name(error) == "AssertionError":
+            case ast.Raise(exc=ast.expr() as error) if (
+                _get_unqualified_name(error) == "AssertionError"
+            ):
                 scope.uses.append(Use("", node.lineno, repeats, 1))
             case (
                 ast.Assign(targets=[ast.Name(id=name)], value=value)
@@ -105,7 +123,7 @@ class _ScopeReader:
                 self._tables[name] = self._count_rows(value) or 1  # it may be filled later
             case ast.Expr(value=ast.Call() as call):
                 is_builtin = re.match(r"(?:pytest|self|sys|os)\.\w+$", ast.unparse(call.func))
-                return bool(is_builtin) and _get_name(call) in _ENDING_CALLS
+                return bool(is_builtin) and _get_unqualified_name(call) in _ENDING_CALLS
         return isinstance(node, ast.Return | ast.Raise | ast.Continue | ast.Break)
 
     def _read_expression(self, root: ast.AST, scope: Scope, repeats: int) -> None:
@@ -113,17 +131,19 @@ class _ScopeReader:
         for node in ast.walk(root):
             if isinstance(node, ast.Call):
                 called.add(node.func)
-                name = _get_name(node)
-                count = _count_call(node) if _ASSERTING_CALL.fullmatch(name) else 0
+                name = _get_unqualified_name(node)
+                count = _count_conditions_in_call(node) if _ASSERTING_CALL.fullmatch(name) else 0
                 scope.uses.append(Use(name, node.lineno, repeats, count))
             elif isinstance(node, ast.Name | ast.Attribute) and node not in called:
                 is_read = isinstance(node.ctx, ast.Load)
-                scope.uses.append(Use(_get_name(node) if is_read else "", node.lineno, repeats, 0))
+                scope.uses.append(
+                    Use(_get_unqualified_name(node) if is_read else "", node.lineno, repeats, 0)
+                )
 
-    def _count_cases(self, decorators: Iterable[ast.expr]) -> int:
+    def _count_parametrized_cases(self, decorators: Iterable[ast.expr]) -> int:
         cases = 1
         for decorator in decorators:
-            name = _get_name(decorator)
+            name = _get_unqualified_name(decorator)
             if isinstance(decorator, ast.Call) and name in {"parametrize", "expand"}:
                 named = [word.value for word in decorator.keywords if word.arg == "argvalues"]
                 tables = named or decorator.args[name == "parametrize" :]
@@ -152,7 +172,7 @@ class _ScopeReader:
         return 0 if ast.unparse(table) == "range(0)" else 1
 
 
-def _get_name(node: ast.AST) -> str:
+def _get_unqualified_name(node: ast.AST) -> str:
     """Return the last part of a dotted name or of a call's name."""
     node = node.func if isinstance(node, ast.Call) else node
     if isinstance(node, ast.Attribute):
@@ -161,13 +181,13 @@ def _get_name(node: ast.AST) -> str:
 
 
 def _catches_assertions(errors: ast.AST) -> bool:
-    return any(_get_name(node) in _CATCH_ALL for node in ast.walk(errors))
+    return any(_get_unqualified_name(node) in _CATCH_ALL for node in ast.walk(errors))
 
 
 def _can_fail(handler: ast.ExceptHandler) -> bool:
     return any(
         isinstance(node, ast.Raise | ast.Assert)
-        or (isinstance(node, ast.Call) and _ASSERTING_CALL.fullmatch(_get_name(node)))
+        or (isinstance(node, ast.Call) and _ASSERTING_CALL.fullmatch(_get_unqualified_name(node)))
         for node in ast.walk(handler)
     )
 
@@ -178,13 +198,13 @@ def _count_conditions(test: ast.expr) -> int:
         case ast.BoolOp(op=ast.And(), values=parts):
             return sum(map(_count_conditions, parts))
         case ast.Compare(left=ast.Tuple(elts=parts), comparators=[ast.Tuple()]):
-            return 0 if _evaluate_constant(test) else len(parts)
-    return 0 if _evaluate_constant(test) else 1
+            return 0 if _get_constant_truth_value(test) else len(parts)
+    return 0 if _get_constant_truth_value(test) else 1
 
 
-def _count_call(call: ast.Call) -> int:
+def _count_conditions_in_call(call: ast.Call) -> int:
     """Return how many things that could be false a call such as `assertEqual` checks."""
-    name, arguments = _get_name(call), call.args
+    name, arguments = _get_unqualified_name(call), call.args
     if name.endswith("Regex") and name.startswith(("assertRaises", "assertWarns")):
         return 2  # the type and the message
     if any(keyword.arg == "match" for keyword in call.keywords):
@@ -205,7 +225,7 @@ def _is_literal(node: ast.expr) -> bool:
     return not any(isinstance(child, ast.Name | ast.Call) for child in ast.walk(node))
 
 
-def _evaluate_constant(test: ast.expr) -> bool | None:
+def _get_constant_truth_value(test: ast.expr) -> bool | None:
     """Return the truth value of `test` if it does not depend on the program, otherwise None."""
     value = None
     match test:
@@ -214,11 +234,11 @@ def _evaluate_constant(test: ast.expr) -> bool | None:
         case ast.Tuple(elts=items) | ast.List(elts=items):
             value = None if any(isinstance(item, ast.Starred) for item in items) else bool(items)
         case ast.UnaryOp(op=ast.Not()):
-            inner = _evaluate_constant(test.operand)
+            inner = _get_constant_truth_value(test.operand)
             value = None if inner is None else not inner
         case ast.BoolOp():
             values, deciding = (
-                set(map(_evaluate_constant, test.values)),
+                set(map(_get_constant_truth_value, test.values)),
                 isinstance(test.op, ast.Or),
             )
             value = deciding if deciding in values else None if None in values else not deciding

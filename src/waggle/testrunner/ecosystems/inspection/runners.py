@@ -20,7 +20,7 @@ def is_static_check(command: str) -> bool:
     return all(_STATIC_CHECK.search(step) and not _RUNS_TESTS.search(step) for step in steps)
 
 
-def is_reported(path: str, test_names: str) -> bool:
+def has_reported_tests_in_file(path: str, test_names: str) -> bool:
     """Return whether tests of the file `path` are among `test_names`, one name to a line."""
     stem = re.escape(posixpath.splitext(posixpath.basename(path))[0])
     is_named = re.search(rf"(?<![\w-]){stem}(?![\w-])", test_names) is not None

@@ -40,11 +40,11 @@ class SourceText:
             self._offsets.append(bracket.start())
             self._enclosing.append(opened[-1])
 
-    def find_closer(self, opener: int) -> int:
+    def find_closing_bracket(self, opener: int) -> int:
         """Return the offset of the bracket that closes the one at `opener`."""
         return self._closers.get(opener, len(self.code))
 
-    def find_opener(self, position: int) -> int:
+    def find_enclosing_bracket(self, position: int) -> int:
         """Return the offset of the innermost bracket around `position`, or -1."""
         return self._enclosing[bisect_right(self._offsets, position - 1) - 1]
 
@@ -52,7 +52,7 @@ class SourceText:
         """Return where the block around `position` ends."""
         if self._by_indentation:
             return self._find_dedent(position, self._measure_indentation(position) - 1)
-        return self.find_closer(self.find_opener(position))
+        return self.find_closing_bracket(self.find_enclosing_bracket(position))
 
     def find_body_end(self, position: int) -> int:
         """Return where the function, loop or branch that starts at `position` ends."""
@@ -66,16 +66,18 @@ class SourceText:
         while stop := _STOP.search(self.code, position):
             position = stop.end()
             if stop[0] in "([{":
-                position = self.find_closer(stop.start()) + 1
+                position = self.find_closing_bracket(stop.start()) + 1
             elif stop[0] != "\n" or not self._is_continued(stop.start()):
                 return stop.start()
         return len(self.code)
 
     def split_items(self, opener: int) -> list[str]:
         """Return the comma-separated items in the brackets at `opener`, without spacing."""
-        items, start, position, end = [], opener + 1, opener + 1, self.find_closer(opener)
+        items, start, position, end = [], opener + 1, opener + 1, self.find_closing_bracket(opener)
         while mark := _SEPARATOR.search(self.code, position, end):
-            position = self.find_closer(mark.start()) + 1 if mark[0] in "([{" else mark.end()
+            position = (
+                self.find_closing_bracket(mark.start()) + 1 if mark[0] in "([{" else mark.end()
+            )
             if mark[0] == ",":
                 items.append(self.text[start : mark.start()])
                 start = position

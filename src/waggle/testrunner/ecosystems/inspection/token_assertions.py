@@ -53,7 +53,7 @@ def read_scopes(source: str, dialect: Dialect) -> list[Scope]:
     pending = sorted(spans, key=lambda span: (span.start, -span.end), reverse=True)
     declared = {span.scope.position for span in functions if span.scope}
     active: list[_Span] = []
-    for position, name, assertions in sorted(_find_uses(text, dialect)):
+    for position, name, assertions in sorted(_find_assertions_and_names(text, dialect)):
         while pending and pending[-1].start <= position:
             active.append(pending.pop())
         active = [span for span in active if span.end > position]
@@ -67,12 +67,16 @@ def read_scopes(source: str, dialect: Dialect) -> list[Scope]:
     return [top, *(span.scope for span in functions if span.scope)]
 
 
-def _find_uses(text: SourceText, dialect: Dialect) -> Iterator[tuple[int, str, int]]:
+def _find_assertions_and_names(
+    text: SourceText, dialect: Dialect
+) -> Iterator[tuple[int, str, int]]:
     """Yield the offset, name and assertion count of each check, and of every other name."""
     names = {name.start(): name[0] for name in _NAME.finditer(text.code)}
     checks = {match.start(): (match, 1) for match in re.finditer(dialect.failure, text.code)}
     for match in re.finditer(dialect.assertion, text.code):
-        checks.setdefault(match.start(), (match, int(not _is_trivial(text, match.end()))))
+        checks.setdefault(
+            match.start(), (match, int(not _is_always_true_assertion(text, match.end())))
+        )
     for position, (match, count) in checks.items():
         # A plain name may be defined in the tests; then its definition determines what it asserts.
         is_plain = names.get(position) == match[0].rstrip("!( ")
@@ -80,11 +84,11 @@ def _find_uses(text: SourceText, dialect: Dialect) -> Iterator[tuple[int, str, i
     yield from ((position, name, 0) for position, name in names.items())
 
 
-def _is_trivial(text: SourceText, position: int) -> bool:
+def _is_always_true_assertion(text: SourceText, position: int) -> bool:
     """Return whether the assertion whose arguments start at `position` cannot fail."""
     if text.code.startswith("(", position):
         arguments = text.split_items(position)
-        if matcher := _MATCHER.match(text.code, text.find_closer(position)):
+        if matcher := _MATCHER.match(text.code, text.find_closing_bracket(position)):
             arguments = arguments[:1] + text.split_items(matcher.end() - 1)
     else:
         line = text.text[position : text.find_statement_end(position)]
@@ -120,9 +124,9 @@ def _find_dead_code(text: SourceText, dialect: Dialect) -> Iterator[_Span]:
         other = re.compile(r"\}\s*else\b").search(code, match.end(), end)
         yield _Span(match.start(), other.start() if other else end, 0)
     for match in re.finditer(r"\btry\s*\{", code):
-        end = text.find_closer(match.end() - 1)
+        end = text.find_closing_bracket(match.end() - 1)
         if catch := _CATCH_ALL.match(code, end + 1):
-            handler = code[catch.end() : text.find_closer(catch.end() - 1)]
+            handler = code[catch.end() : text.find_closing_bracket(catch.end() - 1)]
             if not re.search(r"throw|assert|expect|fail|done|reject|=", handler):
                 yield _Span(match.start(), end, 0)
     for match in re.finditer(rf"(?<![\w.])(?:{dialect.exit})", code):
@@ -151,22 +155,22 @@ def _find_loops(text: SourceText, dialect: Dialect) -> Iterator[_Span]:
     for match in re.finditer(dialect.loop, code):
         start, end = match.end(), text.find_statement_end(match.end())
         if match[0].startswith("@"):  # the table annotates the next method
-            end = text.find_closer(code.find("{", end))
+            end = text.find_closing_bracket(code.find("{", end))
         if code.startswith("(", start):
-            header = code[start : text.find_closer(start)]
+            header = code[start : text.find_closing_bracket(start)]
             source = re.match(r"[^;{]*?(?:\s(?:of|in|:)\s|\w+\s*=\s*(?=\{))\s*|\(\s*", header)
             if ";" in header or source is None:
                 continue
             start += source.end()
         yield _Span(match.start(), end, _count_rows(text, start))
     for match in _EACH.finditer(code):
-        table = match.start() if match[1] else text.find_opener(match.start())
+        table = match.start() if match[1] else text.find_enclosing_bracket(match.start())
         yield _Span(match.end(), text.find_body_end(match.end()), _count_rows(text, table))
 
 
 def _count_rows(text: SourceText, position: int) -> int:
     """Return the length of the table or named table at `position`; 1 if it is not a literal."""
-    opener = _find_literal(text, position)
+    opener = _find_collection_literal_start(text, position)
     if opener is not None:
         return len(text.split_items(opener))
     name = _TABLE_NAME.match(text.code, position)
@@ -175,18 +179,18 @@ def _count_rows(text: SourceText, position: int) -> int:
     assignment = re.compile(rf"\b{name[1]}\s*(?::=|(?::[^=\n]+)?=(?!=))\s*")
     values = [match.end() for match in assignment.finditer(text.code)]
     value = max((value for value in values if value < position), default=values[0] if values else 0)
-    opener = _find_literal(text, value) if value else None
+    opener = _find_collection_literal_start(text, value) if value else None
     return 1 if opener is None else len(text.split_items(opener)) or 1  # it may be filled later
 
 
-def _find_literal(text: SourceText, position: int) -> int | None:
+def _find_collection_literal_start(text: SourceText, position: int) -> int | None:
     """Return the opening bracket of the list or map literal at `position`, if there is one."""
     code = text.code
     typed = re.compile(r"(?:\[[\d.]*\]|map\[[\w.]+\]|\*)++[\w.]+ ?\{").match(code, position)
     if typed:
         if not re.search(r"\b(?:struct|interface) ?\{", typed[0]):
             return typed.end() - 1
-        opener = text.find_closer(typed.end() - 1) + 1
+        opener = text.find_closing_bracket(typed.end() - 1) + 1
         return opener if code.startswith("{", opener) else None
     plain = re.compile(
         r"&?(?:vec!)?\[|(?:new [\w.]+(?:\[\])+\s*)?\{|(?:Arrays\.asList|List\.of|listOf|array)\("

@@ -56,7 +56,7 @@ _RUNNERS = (
         _PYTHON_PROGRAMS,
         ("sitecustomize*", "usercustomize*", "sitecustomize/**", "usercustomize/**", "*.pth",
          "*.dist-info/**", "*.egg-info/entry_points.txt", "*.py[co]"),
-        shadows=PYTHON.is_driver,
+        shadows=PYTHON.configures_or_replaces_runner,
     ),
     Tool(
         r"py\.?test|hatch test",
@@ -97,7 +97,7 @@ _RUNNERS = (
         "go|gotestsum|ginkgo",
         tuple(glob.removeprefix("**/") for glob in GO.driver_globs),
         code=("*_test.go", r"(?ms)^func\s+TestMain\s*\((?:[^\n]*\}[ \t]*$|.*?^\}|.*)"),
-        shadows=GO.is_driver,
+        shadows=GO.configures_or_replaces_runner,
     ),
     Tool(
         "mvnw?|gradlew?",
@@ -262,7 +262,7 @@ class ToolSettings:
         return [tool for tool in self._used if is_in_reach or name not in tool.local]
 
 
-def affects_program(path: str, keys: Iterable[str]) -> bool:
+def has_program_affecting_key(path: str, keys: Iterable[str]) -> bool:
     """Return whether one of the `keys` of a manifest is about the program and not about tools."""
     pattern = _join_key_patterns((*_RUNNERS, *_AUXILIARY), path) or "(?!)"
     return not all(

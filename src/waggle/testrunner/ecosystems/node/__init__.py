@@ -86,7 +86,7 @@ class _JavaScript(Ecosystem):
     )  # fmt: skip
     manifest_mergers = ((r"package\.json", _merge_package_json),)
 
-    def is_driver(self, base: BaseTree, path: str) -> bool:
+    def configures_or_replaces_runner(self, base: BaseTree, path: str) -> bool:
         """Return whether `path` is a runner's config, or any tool's config in a package root."""
         directory = posixpath.dirname(path)
         is_package_root = not directory or posixpath.join(directory, "package.json") in base.paths
@@ -98,7 +98,7 @@ class _JavaScript(Ecosystem):
     path_templates = ("{0}.js",)
     helper_config_pattern = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"
 
-    def extract_commands(self, path: str, text: str) -> str | None:
+    def extract_manifest_commands(self, path: str, text: str) -> str | None:
         if posixpath.basename(path) != "package.json":
             return None
         try:
@@ -151,7 +151,8 @@ class _JavaScript(Ecosystem):
 
     def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
         messages = (
-            detect.describe_missing_packages(project, run.text) for _, project in run.subprojects
+            detect.describe_missing_packages(project, run.text)
+            for _, project in run.projects_by_working_dir
         )
         message = next(filter(None, messages), None)
         return Blocker(message=message, next_step=self.suggest_setup(run)) if message else None
@@ -161,8 +162,8 @@ class _JavaScript(Ecosystem):
             return f"Install it, then the project's dependencies: npm install --global {program}"
         scripts = str(
             [
-                get_nested(project.read_table("package.json"), "scripts")
-                for _, project in run.subprojects
+                get_nested(project.read_toml_or_json("package.json"), "scripts")
+                for _, project in run.projects_by_working_dir
             ]
         )
         mention = re.search(rf"(?<![\w-]){re.escape(program)}(?![\w-])", scripts)

@@ -7,7 +7,7 @@ import re
 
 from msgspec import structs
 
-from waggle.testrunner.ecosystems.base import TestCommand, summarize_paths
+from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
 
 _MANAGER_BY_LOCK_FILE = {
@@ -28,7 +28,9 @@ _OTHER_ECOSYSTEM_COMMAND = re.compile(
 
 def _detect_package_manager(project: Project) -> tuple[str, str]:
     """Return the project's package manager, and its lock file or `package.json`."""
-    declared = str(project.read_table("package.json").get("packageManager") or "").partition("@")[0]
+    declared = str(project.read_toml_or_json("package.json").get("packageManager") or "").partition(
+        "@"
+    )[0]
     locks = [
         lock
         for lock in _MANAGER_BY_LOCK_FILE
@@ -45,7 +47,7 @@ def _uses_modern_yarn(project: Project) -> bool:
 
 
 def _list_dependencies(project: Project) -> set[str]:
-    tables = [project.read_table("package.json").get(kind) for kind in _DEPENDENCY_KEYS]
+    tables = [project.read_toml_or_json("package.json").get(kind) for kind in _DEPENDENCY_KEYS]
     return {name for table in tables if isinstance(table, dict) for name in table}
 
 
@@ -54,7 +56,7 @@ def _has_installed_packages(project: Project) -> bool:
 
 
 def _read_test_script(project: Project) -> str:
-    script = get_nested(project.read_table("package.json"), "scripts", "test")
+    script = get_nested(project.read_toml_or_json("package.json"), "scripts", "test")
     return script if isinstance(script, str) and "no test specified" not in script else ""
 
 
@@ -64,7 +66,7 @@ def find_test_command(project: Project) -> TestCommand | None:
     script = _read_test_script(project)
     if not project.find_program(manager) and not re.search(rf"\b{manager}\b", script):
         manager = "npm"  # npm can run scripts that do not call another manager
-    can_run = project.can_run(manager) and (
+    can_run = project.is_program_installed(manager) and (
         _has_installed_packages(project) or not _list_dependencies(project)
     )
     if script:
@@ -83,7 +85,7 @@ def find_test_command(project: Project) -> TestCommand | None:
 
 def _find_workspace_command(project: Project, manager: str) -> TestCommand | None:
     """Return a command that tests every package of a workspace without a root test script."""
-    if not project.find_existing("pnpm-workspace.yaml") and not project.read_table(
+    if not project.find_existing("pnpm-workspace.yaml") and not project.read_toml_or_json(
         "package.json"
     ).get("workspaces"):
         return None
@@ -103,7 +105,7 @@ def _find_workspace_command(project: Project, manager: str) -> TestCommand | Non
     }
     return TestCommand(
         command=commands[manager],
-        reason=f"a workspace with test scripts in {summarize_paths(tested)}",
+        reason=f"a workspace with test scripts in {format_first_path_and_count(tested)}",
     )
 
 
@@ -127,7 +129,8 @@ def find_fallback_test_command(project: Project) -> TestCommand | None:
     ]
     return (
         TestCommand(
-            command="node --test", reason=f"{summarize_paths(builtin_tests)}, using node:test"
+            command="node --test",
+            reason=f"{format_first_path_and_count(builtin_tests)}, using node:test",
         )
         if builtin_tests
         else None
@@ -139,7 +142,7 @@ def build_install_command(project: Project) -> str:
     manager, lock = _detect_package_manager(project)
     if manager == "npm":
         return "npm ci" if lock.startswith(("package-lock", "npm-")) else "npm install"
-    program = manager if project.can_run(manager) else f"npx -y {manager}"
+    program = manager if project.is_program_installed(manager) else f"npx -y {manager}"
     if not project.find_existing(lock) or lock == "package.json":
         return f"{program} install"
     return (

@@ -35,7 +35,7 @@ def _find_calls(sources: Sources) -> list[TestCall]:
         for call in _find_calls_in_file(path, text, sources.paths)
     ]
     calls.sort(key=lambda call: call.location not in changed)
-    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
+    return add_variants(list(dict.fromkeys(calls)), literals.generate_call_variants)
 
 
 def _write_probe(
@@ -59,7 +59,7 @@ def _find_calls_in_file(path: str, text: str, paths: frozenset[str]) -> Iterator
         if not location:
             continue
         function = call.path[-1] if name == "*" else name
-        for arguments in literals.expand_arguments(call, tables, _LITERAL_NAMES):
+        for arguments in literals.expand_arguments_per_case(call, tables, _LITERAL_NAMES):
             yield TestCall("javascript", location, function, arguments)
 
 

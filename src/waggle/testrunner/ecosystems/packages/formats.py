@@ -84,7 +84,7 @@ def _list_resolver_settings(data: object, *keys: str) -> _Entries:
     return [(_SETTING, (key, table[key])) for key in keys if table.get(key)]
 
 
-def _parse_opaque(text: str) -> _Entries:
+def _hash_as_single_entry(text: str) -> _Entries:
     return [(_SETTING, hashlib.sha256(text.encode()).hexdigest())]
 
 
@@ -215,7 +215,7 @@ def _parse_pnpm_lock(text: str) -> _Entries:
     packages = re.split(r"\n(?=\S)", text.partition("\npackages:")[2], maxsplit=1)[0]
     for name in re.findall(r"(?m)^  ['\"]?/?((?:@[\w.-]+/)?[\w.-]+)[@/]", packages):
         yield name, ""
-    yield from _parse_opaque(text)  # it does not hold the project's own version
+    yield from _hash_as_single_entry(text)  # it does not hold the project's own version
 
 
 # --- Go and Rust -------------------------------------------------------------------------------
@@ -336,7 +336,7 @@ _FORMATS = (
     FileFormat(r"composer\.lock", _parse_composer_lock, is_lock=True),
     FileFormat(
         r"go\.(?:work\.)?sum|(?:Pipfile|bun|deno|mix|pubspec)\.lock|bun\.lockb|gradle\.lockfile",
-        _parse_opaque,
+        _hash_as_single_entry,
         is_lock=True,
     ),
 )

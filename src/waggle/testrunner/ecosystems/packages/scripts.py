@@ -18,7 +18,7 @@ _EXPANDED_CHARS_MAX = 1_000_000
 _Read = Callable[[str], str]
 
 
-def expand_task(
+def expand_task_runner_command(
     argv: Sequence[str], directory: str, paths: Collection[str], read: _Read
 ) -> str | None:
     """Return the shell commands behind a task runner's command, or None if they are unknown."""

@@ -91,12 +91,12 @@ class _Python(Ecosystem):
         ),
     )
 
-    def is_driver(self, base: BaseTree, path: str) -> bool:
+    def configures_or_replaces_runner(self, base: BaseTree, path: str) -> bool:
         """Return whether a new module would shadow an installed or standard library module."""
         if path in base.paths or not path.endswith(_MODULE_SUFFIXES):
             return False
         modules = {f"{directory}.py" for directory in list_parent_dirs(path)} & base.paths
-        if not all(map(base.is_work, modules)):
+        if not all(map(base.is_candidate_work, modules)):
             return True  # a package shadows the module of the same name
         for root in _list_import_roots(base.command_texts):
             relative = path.removeprefix(f"{root}/") if root else path
@@ -155,7 +155,7 @@ class _Python(Ecosystem):
         bin_dir = f"{(match[1] or match[2] or '.venv').rstrip('/')}/bin"
         return re.sub(r"^python\d?(?= )", f"{bin_dir}/python", command)
 
-    def preserve_reporters(self, command: str) -> str:
+    def adapt_command_to_keep_reporters(self, command: str) -> str:
         """Prepend the reporter directory to any PYTHONPATH that `command` sets."""
         return re.sub(
             r"\bPYTHONPATH=(?=[^\s;&|])", "PYTHONPATH=${EXAM_PYTHON:+$EXAM_PYTHON:}", command
@@ -195,7 +195,7 @@ class _Python(Ecosystem):
             run, program
         ) or super().suggest_program_install(run, program)
 
-    def exclude_test_files(self, command: str, files: Iterable[str]) -> str | None:
+    def build_command_excluding_files(self, command: str, files: Iterable[str]) -> str | None:
         if "pytest" not in command or re.search(r"[&|;]", command):
             return None
         paths = dict.fromkeys(

@@ -13,7 +13,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-from waggle.testrunner.ecosystems.base import TestCommand, summarize_paths
+from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
 from waggle.utils.process import run_process
 
@@ -66,7 +66,7 @@ def find_test_command(project: Project) -> TestCommand | None:
         return django_command
     texts = list(map(project.read_text, tests[:SOURCES_MAX]))
     if not any(map(_TEST_CASE.search, texts)):
-        return _build_script_command(pythons[0], tests)
+        return _build_script_test_command(pythons[0], tests)
     packages = _list_src_packages(project)
     needs_pytest = re.search(r"\[(?:tool:|tool\.)?pytest", settings) or any(
         map(_NEEDS_PYTEST, texts)
@@ -81,13 +81,13 @@ def find_test_command(project: Project) -> TestCommand | None:
     if not installed:
         if not needs_pytest:
             runner = f"unittest{_build_discovery_options(project, tests)}"
-        elif managed := _find_manager_command(project):
+        elif managed := _find_env_manager_test_command(project):
             return managed
         installed = _locate_modules(project, python, packages)
     location = f" in {os.path.dirname(os.path.dirname(python))}" if os.sep in python else ""
     return TestCommand(
         command=f"{_build_pythonpath_prefix(project, installed, packages)}{python} -m {runner}",
-        reason=f"{summarize_paths(tests)}, using {runner.partition(' ')[0]}{location}",
+        reason=f"{format_first_path_and_count(tests)}, using {runner.partition(' ')[0]}{location}",
     )
 
 
@@ -118,11 +118,13 @@ def _find_django_command(project: Project, python: str, tests: list[str]) -> Tes
     return None
 
 
-def _build_script_command(python: str, tests: list[str]) -> TestCommand:
+def _build_script_test_command(python: str, tests: list[str]) -> TestCommand:
     """Return the command for tests that are plain scripts with assertions and no test cases."""
     prefix = "PYTHONPATH=. " if any(os.sep in name for name in tests) else ""
     command = " && ".join(f"{prefix}{python} {shlex.quote(name)}" for name in tests[:SCRIPTS_MAX])
-    return TestCommand(command=command, reason=f"{summarize_paths(tests)}, run as a script")
+    return TestCommand(
+        command=command, reason=f"{format_first_path_and_count(tests)}, run as a script"
+    )
 
 
 def _list_interpreters(project: Project) -> list[str]:
@@ -245,9 +247,9 @@ def _build_pythonpath_prefix(
     return "PYTHONPATH=src " if is_elsewhere else ""
 
 
-def _find_manager_command(project: Project) -> TestCommand | None:
+def _find_env_manager_test_command(project: Project) -> TestCommand | None:
     """Return the test command of the tool that manages the project's environment."""
-    poetry = get_nested(project.read_table("pyproject.toml"), "tool", "poetry")
+    poetry = get_nested(project.read_toml_or_json("pyproject.toml"), "tool", "poetry")
     rows = (
         ("uv", "uv.lock", "uv run --offline pytest"),
         ("poetry", "poetry.lock" if not poetry else "pyproject.toml", "poetry run pytest"),

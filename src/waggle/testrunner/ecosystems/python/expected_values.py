@@ -50,14 +50,15 @@ def _find_expected_values(data: bytes) -> Iterator[ExpectedValue]:
             if value is not None:
                 yield _locate_expected_value(test.name, value, line_offsets)
                 break
-            if _may_return(statement):
+            if _may_end_test_successfully(statement):
                 break
 
 
-def _may_return(node: ast.AST) -> bool:
+def _may_end_test_successfully(node: ast.AST) -> bool:
     """Return whether a test may end successfully at `node`."""
     return isinstance(node, _EXIT_NODES) or (
-        not isinstance(node, _NESTED_SCOPES) and any(map(_may_return, ast.iter_child_nodes(node)))
+        not isinstance(node, _NESTED_SCOPES)
+        and any(map(_may_end_test_successfully, ast.iter_child_nodes(node)))
     )
 
 
@@ -147,7 +148,7 @@ def _find_first_expected_value(data: bytes) -> ExpectedValue | None:
         value = _extract_expectation(statement)
         if value is not None:
             return _locate_expected_value("", value, line_offsets)
-        if _may_return(statement) or any(map(_may_exit, ast.walk(statement))):
+        if _may_end_test_successfully(statement) or any(map(_may_exit, ast.walk(statement))):
             return None
     return None
 

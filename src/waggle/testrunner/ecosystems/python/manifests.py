@@ -55,12 +55,13 @@ def merge_setup_py(base: bytes | None, candidate: bytes) -> bytes | None:
     """Return the candidate's setup.py only if it differs in nothing but literal metadata."""
     return (
         candidate
-        if base is not None and _dump_without_metadata(base) == _dump_without_metadata(candidate)
+        if base is not None
+        and _dump_ast_without_metadata(base) == _dump_ast_without_metadata(candidate)
         else base
     )
 
 
-def _dump_without_metadata(text: bytes) -> str:
+def _dump_ast_without_metadata(text: bytes) -> str:
     tree = ast.parse(text)
     for call in ast.walk(tree):
         if isinstance(call, ast.Call):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from waggle.testrunner.ecosystems.base import Blocker, FinishedRun, format_setup_hint
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.python.packages import (
-    build_setup_commands,
+    build_setup_and_test_commands,
     find_declared_package,
     normalize_package_name,
 )
@@ -38,17 +38,19 @@ def _list_missing_modules(run: FinishedRun) -> list[str]:
 def find_missing_command(run: FinishedRun) -> Blocker | None:
     """Return a blocker if a module that the command line itself names is missing."""
     module = re.search(r"^\S*python[\d.]*: No module named ([\w.]+)", run.text, re.MULTILINE)
-    return _check_missing_modules(run, [module[1]]) if module else None
+    return _find_missing_module_blocker(run, [module[1]]) if module else None
 
 
 def find_missing_packages(run: FinishedRun) -> Blocker | None:
     """Return a blocker if modules that third-party packages provide are missing."""
-    return _check_third_party_modules(run, _list_missing_modules(run))
+    return _find_third_party_module_blocker(run, _list_missing_modules(run))
 
 
 def find_blocker(run: FinishedRun) -> Blocker | None:
     """Return a blocker for a pytest usage error or a module that cannot be imported."""
-    return _check_pytest_usage_error(run) or _check_missing_modules(run, _list_missing_modules(run))
+    return _find_pytest_usage_blocker(run) or _find_missing_module_blocker(
+        run, _list_missing_modules(run)
+    )
 
 
 def suggest_program_install(run: FinishedRun, program: str) -> str | None:
@@ -61,16 +63,18 @@ def suggest_program_install(run: FinishedRun, program: str) -> str | None:
 
 def _suggest_venv_setup(run: FinishedRun, *packages: str) -> str:
     """Return the hint to create a virtual environment that includes `packages`."""
-    setup, command = build_setup_commands(run.project, run.command, *packages)
+    setup, command = build_setup_and_test_commands(run.project, run.command, *packages)
     return format_setup_hint(setup, command if command != run.command else "")
 
 
-def _check_missing_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+def _find_missing_module_blocker(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
     """Report modules that need installing or building. The agents may have to write the others."""
-    return _check_third_party_modules(run, missing) or _check_project_modules(run, missing)
+    return _find_third_party_module_blocker(run, missing) or _find_project_import_blocker(
+        run, missing
+    )
 
 
-def _check_third_party_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+def _find_third_party_module_blocker(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
     top_levels = dict.fromkeys(module_name.partition(".")[0] for module_name in missing)
     packages = {
         module_name: package
@@ -85,7 +89,7 @@ def _check_third_party_modules(run: FinishedRun, missing: Sequence[str]) -> Bloc
     )
 
 
-def _check_project_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+def _find_project_import_blocker(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
     """Return a blocker if one of the project's own modules exists but cannot be imported."""
     project = run.project
     module = next(
@@ -139,7 +143,7 @@ def _is_project_module(project: Project, module: str) -> bool:
     return re.search(rf"\b{re.escape(module.rpartition('.')[2])}\b", settings) is not None
 
 
-def _check_pytest_usage_error(run: FinishedRun) -> Blocker | None:
+def _find_pytest_usage_blocker(run: FinishedRun) -> Blocker | None:
     not_found = re.search(
         r"^ERROR: (?:file or directory not found|not found): (\S+)", run.text, re.MULTILINE
     )

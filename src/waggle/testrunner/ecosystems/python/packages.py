@@ -60,9 +60,13 @@ def find_declared_package(project: Project, module: str) -> str | None:
 
 def _list_dependencies(project: Project) -> set[str]:
     requirements = [
-        *_iterate_toml_requirements(project.read_table("pyproject.toml"), in_dependencies=False)
+        *_iterate_toml_requirements(
+            project.read_toml_or_json("pyproject.toml"), in_dependencies=False
+        )
     ]
-    requirements += _iterate_toml_requirements(project.read_table("Pipfile"), in_dependencies=False)
+    requirements += _iterate_toml_requirements(
+        project.read_toml_or_json("Pipfile"), in_dependencies=False
+    )
     requirements += _iterate_setup_py_requirements(project.read_text("setup.py"))
     for name in (*_TEST_REQUIREMENTS_FILES, "requirements.txt"):
         requirements += project.read_text(name).splitlines()
@@ -114,13 +118,15 @@ def _iterate_setup_py_requirements(text: str) -> Iterator[str]:
 # --- setup -------------------------------------------------------------------------------------
 
 
-def build_setup_commands(project: Project, command: str, *extra_packages: str) -> tuple[str, str]:
+def build_setup_and_test_commands(
+    project: Project, command: str, *extra_packages: str
+) -> tuple[str, str]:
     """Return a `--setup` command, and the test command that uses the environment it creates.
 
     `extra_packages` are installed in addition to the project's dependencies. The setup command is
     "" if there is nothing to do.
     """
-    if project.find_existing("uv.lock") and project.can_run("uv"):
+    if project.find_existing("uv.lock") and project.is_program_installed("uv"):
         return "uv sync --all-extras --all-groups", _substitute_interpreter(command, _VENV_PYTHON)
     match = re.search(r"[\w./-]*/bin/python[\d.]*", command)
     python = match[0] if match else _VENV_PYTHON
@@ -159,7 +165,9 @@ def suggest_build_options(project: Project, command: str) -> str:
     settings = map(project.read_text, ("setup.py", "setup.cfg", "pyproject.toml"))
     if python is None or not any(map(_EXTENSIONS.search, settings)):
         return ""
-    requirements = get_nested(project.read_table("pyproject.toml"), "build-system", "requires")
+    requirements = get_nested(
+        project.read_toml_or_json("pyproject.toml"), "build-system", "requires"
+    )
     names = (
         " ".join(f'"{requirement}"' for requirement in requirements)
         if isinstance(requirements, list)
@@ -184,7 +192,7 @@ def _substitute_interpreter(command: str, python: str) -> str:
 
 def _list_pip_arguments(project: Project) -> list[str]:
     """Return what pip should install, including the extra, group or file for tests."""
-    settings = project.read_table("pyproject.toml")
+    settings = project.read_toml_or_json("pyproject.toml")
     project_arguments: list[str] = []
     extra = _find_test_extra(project)
     if (
@@ -212,7 +220,9 @@ def _list_pip_arguments(project: Project) -> list[str]:
 
 def _find_test_extra(project: Project) -> str:
     """Return the extra that lists the project's test dependencies, or ""."""
-    declared = get_nested(project.read_table("pyproject.toml"), "project", "optional-dependencies")
+    declared = get_nested(
+        project.read_toml_or_json("pyproject.toml"), "project", "optional-dependencies"
+    )
     extras = set(declared) if isinstance(declared, dict) else set()
     _, _, cfg_section = project.read_text("setup.cfg").partition("[options.extras_require]")
     extras |= set(re.findall(r"^(\w+) *=", cfg_section.partition("\n[")[0], re.MULTILINE))

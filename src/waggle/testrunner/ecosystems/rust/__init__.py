@@ -53,12 +53,12 @@ class _Rust(Ecosystem):
 
     def find_test_command(self, project: Project) -> TestCommand:
         manifest = project.read_text("Cargo.toml")
-        is_workspace = "workspace" in project.read_table("Cargo.toml")
+        is_workspace = "workspace" in project.read_toml_or_json("Cargo.toml")
         return TestCommand(
             command=f"cargo test --offline{' --workspace' * is_workspace}",
             reason=f"Cargo.toml{', a workspace' * is_workspace}",
             # A Python extension module cannot be linked into a test binary.
-            combinable=project.can_run("cargo")
+            combinable=project.is_program_installed("cargo")
             and "extension-module" not in manifest
             and ("dependencies" not in manifest or project.find_existing("target") is not None)
             and self._has_tests(project),

@@ -58,12 +58,13 @@ def install_reporters(reporter_env: ReporterEnv, environ: Mapping[str, str]) -> 
         return {}
     variable = f"CARGO_TARGET_{host_triple.upper().replace('-', '_')}_RUNNER"
     if variable in environ or any(
-        _configures_runner(text, host_triple) for text in _read_cargo_configs(reporter_env, environ)
+        _is_cargo_runner_configured(text, host_triple)
+        for text in _read_cargo_configs(reporter_env, environ)
     ):
         return {}
     passes, fails = reporter_env.passing_canary.lower(), reporter_env.failing_canary.lower()
     canaries = _CANARIES.format(
-        container=reporter_env.canary_container.lower(), passes=passes, fails=fails
+        container=reporter_env.canary_container_name.lower(), passes=passes, fails=fails
     )
     for root in (
         sorted(set(_find_crate_roots(reporter_env, manifests)))
@@ -106,7 +107,7 @@ def _read_cargo_configs(reporter_env: ReporterEnv, environ: Mapping[str, str]) -
                 yield file.read()
 
 
-def _configures_runner(settings: str, host_triple: str) -> bool:
+def _is_cargo_runner_configured(settings: str, host_triple: str) -> bool:
     """Return whether Cargo's `settings` define a runner that may apply to this host."""
     try:
         targets = tomllib.loads(settings).get("target")

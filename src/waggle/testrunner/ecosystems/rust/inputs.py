@@ -58,12 +58,12 @@ def _find_calls(sources: Sources) -> list[TestCall]:
         for call in literals.find_calls(tokens):
             name = call.path[-1]
             if name in path_by_function:
-                argument_lists = literals.expand_arguments(call, tables, _LITERAL_NAMES)
+                argument_lists = literals.expand_arguments_per_case(call, tables, _LITERAL_NAMES)
                 calls += [
                     TestCall("rust", path_by_function[name], name, arguments)
                     for arguments in argument_lists
                 ]
-    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
+    return add_variants(list(dict.fromkeys(calls)), literals.generate_call_variants)
 
 
 def _write_probe(
