@@ -63,7 +63,9 @@ def test_candidates_are_found_by_author_device_task_and_commit(
         for log in world.logs:
             own = [item for item in published if item[0].replica == log.replica]
             changes = [(b.task, b.commit, b.base) for _, b in own if b.commit and b.base]
-            assert candidates.list_recent_commits(db, log.replica, limit) == changes[:limit]
+            assert (
+                candidates.list_recent_candidate_commits(db, log.replica, limit) == changes[:limit]
+            )
             assert [
                 item.id for item in candidates.list_latest_by_replica(db, log.replica, limit)
             ] == [

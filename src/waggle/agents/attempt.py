@@ -152,7 +152,7 @@ class AttemptRunner:
         self._process: asyncio.subprocess.Process | None = None
         self._question = ""
 
-    # --- Preparation ----------------------------------------------------------------------- -
+    # --- Preparation -----------------------------------------------------------------------------
 
     async def get_or_create_worktree(self) -> Worktree:
         """Return the run's existing worktree, or create one from the last checkpoint."""
@@ -184,7 +184,7 @@ class AttemptRunner:
             agent_edits.merge_edits_into_run(self.space, tree, self.earlier.candidate)
         return tree
 
-    # --- Running the agent ----------------------------------------------------------------- -
+    # --- Running the agent -----------------------------------------------------------------------
 
     async def stop(self) -> None:
         """Stop the agent permanently, unless it has exited. Its work so far is its candidate."""
@@ -300,7 +300,7 @@ class AttemptRunner:
             broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
         )
 
-    # --- Finishing the run ----------------------------------------------------------------- -
+    # --- Finishing the run -----------------------------------------------------------------------
 
     async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = supplement_summary(

@@ -51,7 +51,7 @@ def build_prompt_attachment(prompt: str) -> Mapping[str, bytes]:
     return {} if _fits_in_entry(prompt) else {_PROMPT_FILE: prompt.encode()}
 
 
-def cache_long_prompt(space: LocalSpace, task: str, prompt: str) -> None:
+def save_oversized_prompt_locally(space: LocalSpace, task: str, prompt: str) -> None:
     """Save a long prompt on this device for agents that start before it is committed."""
     if not _fits_in_entry(prompt):
         path = space.get_run_path(task, _PROMPT_FILE)

@@ -180,7 +180,7 @@ class Race:
         except (WaggleError, OSError):  # the repository changed during the scan
             return None
 
-    # --- Before any agent starts ----------------------------------------------------------- -
+    # --- Before any agent starts -----------------------------------------------------------------
 
     async def _prepare_base_environment(self) -> TestEnvironment:
         """Return the base's environment, which agents get and most candidates are tested in."""
@@ -251,7 +251,7 @@ class Race:
                 "warning", message=f"no test covers {part}, so changes there are not verified"
             )
 
-    # --- Runs ------------------------------------------------------------------------------ -
+    # --- Runs ------------------------------------------------------------------------------------
 
     def _schedule_run(self, run: Run) -> None:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)

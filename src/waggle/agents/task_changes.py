@@ -47,7 +47,7 @@ def isolate_task_changes(space: LocalSpace, task: Task, tree: str) -> tuple[str,
     If no change would be left, return the tree as it is, since one change may solve two tasks.
     """
     db, repository, base = space.refresh_view(), space.repository, task.body.base
-    published = candidates.list_recent_commits(db, space.replica, PUBLISHED_MAX)
+    published = candidates.list_recent_candidate_commits(db, space.replica, PUBLISHED_MAX)
     own_commits = [commit for task_id, commit, _ in published if task_id == task.id]
     kept_tasks = {task.id, *_find_transitive_dependencies(db, task.id)}
     others: list[OtherCandidate] = []

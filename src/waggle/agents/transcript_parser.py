@@ -170,7 +170,7 @@ class TranscriptReader:
             return None  # a notice from the client, not from its model
         return sanitize_line(text)
 
-    # --- Callbacks for the event parsers --------------------------------------------------- -
+    # --- Callbacks for the event parsers ---------------------------------------------------------
 
     def update_summary(self, **fields: str | int | ClientFailure | None) -> None:
         """Replace the given fields of the summary."""

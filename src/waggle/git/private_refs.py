@@ -35,7 +35,7 @@ def format_private_ref(kind: PrivateKind, *parts: str) -> str:
 
 def list_private_refs(refs: Refs, kind: PrivateKind, *parts: str) -> dict[str, str]:
     """Return the private refs whose names start with `parts`, mapping names to object ids."""
-    return filter_private_refs(
+    return select_private_refs(
         refs.list_refs_likely_absent(*get_private_ref_patterns(kind, *parts)), kind, *parts
     )
 
@@ -45,7 +45,7 @@ def get_private_ref_patterns(kind: PrivateKind, *parts: str) -> tuple[str, str]:
     return f"{format_private_ref(kind, *parts)},*", "/".join((f"refs/waggle-{kind}", *parts, ""))
 
 
-def filter_private_refs(
+def select_private_refs(
     all_refs: Mapping[str, str], kind: PrivateKind, *parts: str
 ) -> dict[str, str]:
     """Select the matching private refs from a larger listing, under their current names."""

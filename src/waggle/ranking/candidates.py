@@ -284,7 +284,7 @@ def list_author_commits(db: sqlite3.Connection, task: str, writer: str) -> list[
     ).fetchall()
 
 
-def list_recent_commits(
+def list_recent_candidate_commits(
     db: sqlite3.Connection, replica: str, limit: int
 ) -> list[tuple[str, str, str]]:
     """Return (task, commit, base) for the commits that a replica published most recently."""

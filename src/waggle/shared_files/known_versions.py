@@ -113,7 +113,7 @@ class VersionStore:
         except sqlite3.Error as error:
             raise translate_sqlite_error(error, self.path) from error
 
-    # --- --- Shared paths --- --------------------------------------------------------------------
+    # --- Shared paths ----------------------------------------------------------------------------
 
     def list_shared_paths(self) -> list[str]:
         """Return the files and directories shared here, relative to the working tree."""
@@ -127,7 +127,7 @@ class VersionStore:
         """Stop sharing a path but keep its history. Return whether it was shared."""
         return self.db.execute("DELETE FROM item WHERE path=?", (path,)).rowcount > 0
 
-    # --- --- File versions --- -------------------------------------------------------------------
+    # --- File versions ---------------------------------------------------------------------------
 
     def load_file_states(self) -> dict[str, FileState]:
         """Return the state of every file that was ever read or written on this device."""
@@ -207,7 +207,7 @@ class VersionStore:
         """Delete a file's readings up to `last_number`, which have been saved."""
         self.db.execute("DELETE FROM reading WHERE path=? AND n<=?", (path, last_number))
 
-    # --- --- Notices and replaced files --- ------------------------------------------------------
+    # --- Notices and replaced files --------------------------------------------------------------
 
     def add_notice(self, path: str, timestamp: float, message: str) -> None:
         """Record a notice for the user, replacing an identical earlier one."""
@@ -239,7 +239,7 @@ class VersionStore:
         """Stop watching a swapped-out file."""
         self.db.execute("DELETE FROM aside WHERE name=?", (name,))
 
-    # --- --- Merge cache (the only disposable part) --- ------------------------------------------
+    # --- Merge cache (the only disposable part) --------------------------------------------------
 
     def load_merge_cache(self, path: str) -> dict[bytes, bytes]:
         """Return a file's compressed merge results, keyed by the hash of the saves applied."""

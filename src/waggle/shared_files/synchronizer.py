@@ -117,7 +117,7 @@ class FileSynchronizer:
         self.store.save_file_state(path, text, timestamp, blocked_reason)
         self._file_states[path] = FileState(text, timestamp, blocked_reason)
 
-    # --- --- Saving --- --------------------------------------------------------------------------
+    # --- Saving ----------------------------------------------------------------------------------
 
     def _find_paths_ready_to_save(self, now: float, shared_paths: Sequence[str]) -> list[str]:
         """Return the files whose changes are ready to be saved."""
@@ -228,7 +228,7 @@ class FileSynchronizer:
         if state.blocked_reason != reason:
             self._record_file_state(path, state.text, state.changed_at, reason)
 
-    # --- --- Writing back --- --------------------------------------------------------------------
+    # --- Writing back ----------------------------------------------------------------------------
 
     def _compute_merged_texts(self, shared_paths: Sequence[str]) -> Mapping[str, Text]:
         """Return the text that each shared file should have, cached until the log changes."""

@@ -174,7 +174,7 @@ def _encode_test_names(names: Iterable[str]) -> str:
     return msgspec.json.encode([*names]).decode()
 
 
-# --- Queries --- -----------------------------------------------------------------------------
+# --- Queries -------------------------------------------------------------------------------------
 
 
 class TreeTestResult(Struct, frozen=True):

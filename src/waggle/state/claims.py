@@ -60,7 +60,7 @@ class TaskRelease(Body, frozen=True, kw_only=True, omit_defaults=True):
     claims: SupersededIds
 
 
-# --- Folding --- -----------------------------------------------------------------------------
+# --- Folding -------------------------------------------------------------------------------------
 # `task_lease` and `task_taken_over` only grow, so an update to a claim may arrive before the claim.
 
 
@@ -142,7 +142,7 @@ def _fold_lease_updates(
     )
 
 
-# --- Queries --- -----------------------------------------------------------------------------
+# --- Queries -------------------------------------------------------------------------------------
 
 _COLUMNS = "id, task, by, at, ends_ms, taken_over"
 

@@ -56,7 +56,7 @@ def compute_jaccard_percent(first: set[str], second: set[str]) -> int:
     return 100 * len(first & second) // (len(first | second) or 1)
 
 
-# --- Lookup --- ------------------------------------------------------------------------------
+# --- Lookup --------------------------------------------------------------------------------------
 # Tasks come from an inverted index of stems. Only the title's rarest stems are used, so the work is
 # bounded however many tasks there are.
 

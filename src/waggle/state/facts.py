@@ -101,7 +101,7 @@ def _row_to_fact(row: Row) -> Fact:
     )
 
 
-# --- Full-text index --- ---------------------------------------------------------------------
+# --- Full-text index -----------------------------------------------------------------------------
 # The full-text index tracks the heads: a fact is added when it becomes a head and removed when it
 # is superseded. Triggers would be three times as slow, because each opens a savepoint, which makes
 # FTS5 flush its pending data. FTS5 also flushes whenever a rowid is lower than the previous one.
@@ -181,7 +181,7 @@ def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix:
     return require_unique_match(prefix, matches, description, hint)
 
 
-# --- Searching --- ---------------------------------------------------------------------------
+# --- Searching -----------------------------------------------------------------------------------
 # Heads are searched with SQLite's FTS5 and ranked by BM25 (Robertson and Zaragoza, "The
 # Probabilistic Relevance Framework: BM25 and Beyond", 2009, section 3). The query language is
 # described in https://www.sqlite.org/fts5.html, section 3.

@@ -13,7 +13,7 @@ from waggle.state.members import Membership
 from waggle.store.heartbeats import DetectorState, ReceivedHeartbeat
 from waggle.utils.clock import DRIFT_MS_MAX, LEASE_S_MIN, timestamp_to_millis
 
-# --- Failure detection --- -------------------------------------------------------------------
+# --- Failure detection ---------------------------------------------------------------------------
 # This is the phi accrual failure detector, which uses only arrival times (Hayashibara, Defago,
 # Yared and Katayama, "The phi accrual failure detector", SRDS 2004, sections 4 and 5). Phi is
 # -log10 of the probability that the next heartbeat arrives even later than now, under a normal
@@ -151,7 +151,7 @@ def _compute_suspicion(history: ArrivalHistory, now_s: float) -> Suspicion:
     )
 
 
-# --- Presence --- ----------------------------------------------------------------------------
+# --- Presence ------------------------------------------------------------------------------------
 # An agent's state combines its entries, its heartbeats and the failure detector:
 #
 #     left      it wrote a leave entry and has sent no heartbeat since

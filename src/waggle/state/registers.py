@@ -167,7 +167,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
   OR writer NOT IN {build_name_id_sql("SELECT value FROM json_each(rivals())")};
 """
 
-    # --- --- Folding --- -------------------------------------------------------------------------
+    # --- Folding ---------------------------------------------------------------------------------
 
     def fold_writes(self, tables: Tables, writes: Sequence[RegisterWrite]) -> None:
         """Fold a batch. A write that the same batch supersedes never enters the index."""
@@ -267,7 +267,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             (last_number,),
         ).fetchall()
 
-    # --- --- Queries --- -------------------------------------------------------------------------
+    # --- Queries ---------------------------------------------------------------------------------
     # Reading heads costs time proportional to the result. Reading as of an earlier time scans the
     # history of the returned registers up to that time.
 

@@ -309,7 +309,7 @@ def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[EndedRu
     return [EndedRun(*row) for row in rows]
 
 
-# --- Checkpoints --- -------------------------------------------------------------------------
+# --- Checkpoints ---------------------------------------------------------------------------------
 # A checkpoint is saved progress from which another agent can resume. Its content is a commit on a
 # local ref, which the next checkpoint replaces, and only its metadata is an entry. No work is lost
 # when an agent dies, and the log stays small.

@@ -183,7 +183,7 @@ def encode_field_value(body: TaskAdd | TaskEdit, field: Field) -> str | None:
     return None if value is UNSET else msgspec.json.encode(value).decode()
 
 
-# --- Work paths of a task's test runs --- ----------------------------------------------------
+# --- Work paths of a task's test runs ------------------------------------------------------------
 # The latest entry from the device that added the task applies.
 
 

@@ -76,7 +76,7 @@ class Task(Struct, frozen=True, kw_only=True):
         return self.body.prompt or self.body.title
 
 
-# --- Tables --- ------------------------------------------------------------------------------
+# --- Tables --------------------------------------------------------------------------------------
 # The entries' content is stored in the tables of fields.py and in `task_bound`, which are pure
 # functions of the set of entries. The columns of `task` after `body`, and the tables `task_dep`,
 # `task_label` and `task_word`, are derived from them. They are recomputed for every task that a
@@ -247,7 +247,7 @@ def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
     return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body))
 
 
-# --- Work paths --- --------------------------------------------------------------------------
+# --- Work paths ----------------------------------------------------------------------------------
 
 
 def read_allowed_and_denied_globs(db: sqlite3.Connection, task: Task) -> WorkPaths:
@@ -261,7 +261,7 @@ def read_allowed_and_denied_globs(db: sqlite3.Connection, task: Task) -> WorkPat
     return WorkPaths(opened=body.work, closed=body.closed)
 
 
-# --- Derived state --- -----------------------------------------------------------------------
+# --- Derived state -------------------------------------------------------------------------------
 # These functions compute a task's displayed values and whether it is ready. Their rows depend only
 # on the other tables, never on previous rows, so the order and batching of entries do not matter.
 

@@ -277,7 +277,7 @@ class SpaceSession:
         elif event.kind == TOPIC_SEGMENT:
             self._enqueue_segment(event)
         else:
-            self._start_requests(self.gossip.receive_message(event.node, event.data))
+            self._start_one_request_per_log(self.gossip.receive_message(event.node, event.data))
 
     def respond_to_request(self, query: SpaceQuery) -> None:
         """Respond to a request unless too many are pending. Sending may block on the peer."""
@@ -321,7 +321,7 @@ class SpaceSession:
 
     # --- requesting -------------------------------------------------------------------------------
 
-    def _start_requests(self, requests: Sequence[AddressedRequest]) -> None:
+    def _start_one_request_per_log(self, requests: Sequence[AddressedRequest]) -> None:
         """Send at most one request per log at a time, as its response may cover the rest."""
         for request in requests:
             if (
@@ -346,7 +346,7 @@ class SpaceSession:
             await self._ingest_segments(request.node, segments)
         for message in messages:
             if not wire.is_segment_message(message):
-                self._start_requests(self.gossip.receive_message(request.node, message))
+                self._start_one_request_per_log(self.gossip.receive_message(request.node, message))
         self._wake()
 
     async def _ingest_segments(self, node: str, segments: Sequence[bytes]) -> None:
@@ -361,5 +361,7 @@ class SpaceSession:
             self.gossip.counters.update(gossip.counters)
             return requests
 
-        self._start_requests(await self._executors.run_on_segment_thread(self.space.name, ingest))
+        self._start_one_request_per_log(
+            await self._executors.run_on_segment_thread(self.space.name, ingest)
+        )
         self._wake()

@@ -72,7 +72,7 @@ class ParsedDocument(Struct, frozen=True, kw_only=True):
     prose_line_count: int
     """The number of lines of prose outside the managed region."""
 
-    def get_notes(self, item: Item) -> str:
+    def get_item_notes(self, item: Item) -> str:
         """Return the text below `item` that belongs to it, excluding nested tasks."""
         if item.stop == item.text_end:
             return ""

@@ -99,7 +99,7 @@ def find_lost_numbers(
         return set(range(bursts * BURST)) - set(receiver.list_numbers("heard"))
 
 
-# --- Links --- -------------------------------------------------------------------------------
+# --- Links ---------------------------------------------------------------------------------------
 
 
 def test_round_trip_takes_at_least_twice_the_delay(networks: NetworkFactory) -> None:
@@ -159,7 +159,7 @@ def test_multicast_reaches_only_group_members(networks: NetworkFactory) -> None:
         assert (two.list_numbers("heard"), three.list_numbers("heard")) == ([1], [2])
 
 
-# --- Partitions --- --------------------------------------------------------------------------
+# --- Partitions ----------------------------------------------------------------------------------
 
 
 def test_a_partition_stops_everything_and_healing_restores_it(networks: NetworkFactory) -> None:
@@ -229,7 +229,7 @@ def test_networks_side_by_side_do_not_mix(networks: NetworkFactory) -> None:
         assert outsider.list_numbers("heard") == []
 
 
-# --- Cleanup --- -----------------------------------------------------------------------------
+# --- Cleanup -------------------------------------------------------------------------------------
 
 STRAY = ["sh", "-c", "setsid sh -c 'sleep 1000 & echo up' & exec sleep 1000"]
 """A program with orphaned children, which can be found only through the host's namespace."""
@@ -373,7 +373,7 @@ def test_any_fatal_signal_leaves_nothing(
     assert watch.list_other_users() == []
 
 
-# --- Unsupported machines --- ----------------------------------------------------------------
+# --- Unsupported machines ------------------------------------------------------------------------
 
 FORBIDDEN = """
 echo 0 > /proc/sys/user/max_net_namespaces

@@ -87,7 +87,7 @@ def assert_only_honest(space: LocalSpace, gossip: Gossip) -> None:
         space.rebuild_view()
 
 
-# --- Lines --- -------------------------------------------------------------------------------
+# --- Lines ---------------------------------------------------------------------------------------
 
 
 def tamper_with_head(writer: LiveWriter, first: int, last: int, **changes: object) -> SignedLines:
@@ -284,7 +284,7 @@ def test_unusual_valid_lines_are_kept_and_skipped_individually(
     ] == writer.lines
 
 
-# --- Log segments --- ------------------------------------------------------------------------
+# --- Log segments --------------------------------------------------------------------------------
 
 
 def build_segment_message(objects: Objects, oid: str, replica: str) -> SegmentMessage:
@@ -436,7 +436,7 @@ def test_invalid_requests_get_an_empty_response(space: LocalSpace, gossip: Gossi
     assert gossip.build_response(encoded) == []
 
 
-# --- Forks --- -------------------------------------------------------------------------------
+# --- Forks ---------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("first", ["live", "git"])

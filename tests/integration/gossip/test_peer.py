@@ -112,7 +112,7 @@ PeerFactory = Callable[..., ObservedPeer]
 SessionFactory = Callable[[], zenoh.Session]
 
 
-# --- Well-behaved peers --- ------------------------------------------------------------------
+# --- Well-behaved peers --------------------------------------------------------------------------
 
 
 def test_messages_reach_other_peers_in_order_but_not_the_sender(open_peer: PeerFactory) -> None:
@@ -243,7 +243,7 @@ def test_waker_wakes_the_loop_and_ignores_a_closed_loop(
     assert peer.close()
 
 
-# --- Slow peers --- --------------------------------------------------------------------------
+# --- Slow peers ----------------------------------------------------------------------------------
 
 
 def test_suspended_receiver_keeps_its_link_and_blocks_nobody(
@@ -288,7 +288,7 @@ def test_slow_consumer_drops_the_newest_messages_and_counts_them(
     assert quick.peer.dropped_count == 0
 
 
-# --- Hostile peers --- -----------------------------------------------------------------------
+# --- Hostile peers -------------------------------------------------------------------------------
 
 
 def test_malformed_messages_are_counted_and_others_get_through(
@@ -389,7 +389,7 @@ def test_oversized_message_is_not_sent(open_peer: PeerFactory) -> None:
         open_peer(ONE).peer.publish("main", "frame", bytes(MESSAGE_BYTES_MAX + 1))
 
 
-# --- Opening and closing --- -----------------------------------------------------------------
+# --- Opening and closing -------------------------------------------------------------------------
 
 
 def test_closing_twice_or_before_opening_does_nothing(discovery_dir: str) -> None:

@@ -80,7 +80,7 @@ def delete_ledger(devices: Devices) -> None:
     assert "waggle-ledger" not in git(devices.directory, "ls-remote", devices.url)
 
 
-# --- A remote that loses data --- ------------------------------------------------------------
+# --- A remote that loses data --------------------------------------------------------------------
 
 
 def test_mirror_push_blocks_effects_until_restore(
@@ -139,7 +139,7 @@ def test_effect_done_in_the_logs_stays_done_in_a_recreated_ledger(
     assert external_system.happened == [KEY]
 
 
-# --- Moving a ledger --- ---------------------------------------------------------------------
+# --- Moving a ledger -----------------------------------------------------------------------------
 
 
 class InterruptedValues(dict[str, bytes]):
@@ -223,7 +223,7 @@ def test_local_ledger_must_move_once_there_is_a_remote(
     assert external_system.happened == [KEY]
 
 
-# --- A device that is lost or asleep --- -----------------------------------------------------
+# --- A device that is lost or asleep -------------------------------------------------------------
 
 
 def test_outcome_missed_by_the_ledger_is_entered_later(
@@ -328,7 +328,7 @@ def test_unreachable_etcd_member_causes_no_doubt(
     assert external_system.happened == [KEY, "new"]
 
 
-# --- Through the CLI --- ---------------------------------------------------------------------
+# --- Through the CLI -----------------------------------------------------------------------------
 
 
 def run_once_command(device: Device, key: str, script: str) -> subprocess.CompletedProcess[str]:

@@ -56,11 +56,11 @@ def test_refusal_is_reported_and_writes_nothing(
         anonymous = EtcdLedger(f"{address}/mine", SPACE, {})
         other_project = EtcdLedger(f"{address}/other", SPACE, {"user": "bee"})
         for ledger in (wasp, anonymous, other_project):
-            with pytest.raises(WaggleError, match=r"refused: etcdserver: ") as refused:
+            with pytest.raises(WaggleError, match=r"refused the request: etcdserver: ") as refused:
                 ledger.put("a", b"2", b"1")
             assert refused.value.code == "unreachable"
             assert PASSWORD_VARIABLE in refused.value.next_step
-        bee._token = "lapsed"  # noqa: S105, SLF001 - as if five minutes had passed
+        bee._token = "expired"  # noqa: S105, SLF001 - as if five minutes had passed
         bee.put("a", b"2", b"1")
         monkeypatch.setenv(PASSWORD_VARIABLE, "wrong")
         with pytest.raises(WaggleError, match="invalid user ID or password"):

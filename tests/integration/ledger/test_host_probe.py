@@ -40,7 +40,7 @@ case "$2" in git-receive-pack*)
     (sleep 1; git -C "$late" fetch -q --prune "$hub" "+refs/*:refs/*") & ;;
 *) git upload-pack "$late" ;;
 esac""",
-    "vanished": """
+    "disappeared": """
 case "$2" in git-receive-pack*)
     git receive-pack "$hub"
     git -C "$hub" for-each-ref --format="delete %(refname)" | git -C "$hub" update-ref --stdin ;;
@@ -130,7 +130,7 @@ def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
         if item.code == "trial" and item.severity in FAILURE_SEVERITIES
     ]
     assert fault in errors[-1], format_diagnoses(report)
-    assert len(errors) == 1 or fault == "vanished", (
+    assert len(errors) == 1 or fault == "disappeared", (
         errors
     )  # if the ref vanishes, both writers can succeed
 

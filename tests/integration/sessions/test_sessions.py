@@ -132,7 +132,7 @@ def test_token_of_a_copied_store_is_honored_under_its_new_identity(world: World)
     FakeSleepClock().wait(twin, token, 0)
 
 
-# --- Real processes on two devices, with a recorded history --- ------------------------------
+# --- Real processes on two devices, with a recorded history --------------------------------------
 
 
 class Client:

@@ -224,7 +224,7 @@ def test_heartbeats_of_a_distrusted_replica_are_ignored(world: World, hub: Remot
     assert read_counters(space_b) == {}
 
 
-# --- Hostile records --- ---------------------------------------------------------------------
+# --- Hostile records -----------------------------------------------------------------------------
 
 
 class Attacker:

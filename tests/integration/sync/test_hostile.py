@@ -260,7 +260,7 @@ def test_new_writer_is_found_among_junk_refs(scene: Scene) -> None:
     assert scene.user.list_titles() == ["honest"]
 
 
-# --- Data that would be valid elsewhere or at another time --- -------------------------------
+# --- Data that would be valid elsewhere or at another time ---------------------------------------
 
 
 def test_log_under_another_name_is_accepted_only_under_its_own(scene: Scene) -> None:
@@ -369,7 +369,7 @@ def test_fork_across_two_remotes_is_withheld_until_the_operator_decides(
     assert (member["forked"], member["held_back"]) == ("settled", None)
 
 
-# --- Unusual but valid lines --- -------------------------------------------------------------
+# --- Unusual but valid lines ---------------------------------------------------------------------
 
 BODIES = {
     "a float": b'"timeout_s":1.5,"title":"x"',
@@ -421,7 +421,7 @@ def test_task_with_an_unknown_rule_is_ranked_by_the_default_rule(scene: Scene) -
     assert "does not support the task's rule" in chosen["said"]
 
 
-# --- Names and terminal output --- -----------------------------------------------------------
+# --- Names and terminal output -------------------------------------------------------------------
 
 NAMES = [
     "\u202ereversed",

@@ -51,7 +51,7 @@ def read_refs(repository: Path, *prefixes: str) -> dict[str, str]:
     return dict(row.split(" ") for row in rows.split("\n") if row)
 
 
-# --- The user's own state --- ----------------------------------------------------------------
+# --- The user's own state ------------------------------------------------------------------------
 
 USER_GIT_CONFIG = {
     "fetch.prune": "true",
@@ -151,7 +151,7 @@ def write_pack(repository: Path, *oids: str) -> Path:
     return path.with_name(f"pack-{name}.pack")
 
 
-# --- Pushes --- ------------------------------------------------------------------------------
+# --- Pushes --------------------------------------------------------------------------------------
 
 
 def test_each_ref_of_a_push_succeeds_or_fails_independently(hub: Path, local_repo: Path) -> None:
@@ -203,7 +203,7 @@ def test_branch_that_blocks_the_logs_is_a_layout_failure(hub: Path, local_repo: 
     assert refused.kind == "layout"
 
 
-# --- Git's environment variables --- ---------------------------------------------------------
+# --- Git's environment variables -----------------------------------------------------------------
 
 
 def test_sync_honors_the_same_variables_as_git_push(
@@ -240,7 +240,7 @@ def test_no_variable_redirects_git_to_another_repository(
     assert Git(str(local_repo / ".git")).resolve_commit(tip) == tip
 
 
-# --- Addresses that look like commands --- ---------------------------------------------------
+# --- Addresses that look like commands -----------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -285,7 +285,7 @@ def test_configured_remote_may_be_a_command_if_git_config_allows_it(
     assert set(Fetcher(local_repo, make_named_remote()).fetch().logs) == {format_replica_id(1)}
 
 
-# --- No prompts and no leftover processes --- ------------------------------------------------
+# --- No prompts and no leftover processes --------------------------------------------------------
 
 
 def use_ssh(repository: Path, script: str) -> str:

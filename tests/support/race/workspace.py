@@ -101,7 +101,7 @@ class Workspace:
                 process.kill()
             process.communicate()
 
-    # --- --- The project ----------------------------------------------------------------------- -
+    # --- The project -----------------------------------------------------------------------------
 
     def git(self, *args: str, cwd: Path | None = None) -> str:
         """Run git as the user."""
@@ -125,7 +125,7 @@ class Workspace:
         self.git("commit", "-q", "-m", "work")
         return self.git("rev-parse", "HEAD")
 
-    # --- --- Agents ---------------------------------------------------------------------------- -
+    # --- Agents ----------------------------------------------------------------------------------
 
     def write_agent(self, name: str, text: str) -> str:
         """Write an agent as a Python script and return its command line."""
@@ -178,7 +178,7 @@ class Workspace:
         """Let the agents that wait for `name` continue."""
         (self.marks / name).touch()
 
-    # --- --- The command ----------------------------------------------------------------------- -
+    # --- The command -----------------------------------------------------------------------------
 
     def waggle(
         self,
@@ -248,7 +248,7 @@ class Workspace:
         self._started.append(process)
         return RunningCommand(process)
 
-    # --- --- Stored data ----------------------------------------------------------------------- -
+    # --- Stored data -----------------------------------------------------------------------------
 
     def space(self) -> LocalSpace:
         """Open the store directly, for entries that no command writes."""

@@ -108,7 +108,7 @@ def test_hostile_input_cannot_make_merging_slow(line: str, count: int) -> None:
     assert "theirs" in merged
 
 
-# --- Inferring a writer's base --- -----------------------------------------------------------
+# --- Inferring a writer's base -------------------------------------------------------------------
 
 
 def classify_writes(

@@ -54,7 +54,7 @@ class Connection:
         self._last_request_id = 0
         self._is_closed = False
 
-    # --- Outgoing messages ----------------------------------------------------------------- -
+    # --- Outgoing messages -----------------------------------------------------------------------
 
     async def _send(self, **message: object) -> None:
         data = json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n"
@@ -76,7 +76,7 @@ class Connection:
         self.cancelled = True
         await self._send(method="session/cancel", params={"sessionId": self.session})
 
-    # --- Incoming messages ----------------------------------------------------------------- -
+    # --- Incoming messages -----------------------------------------------------------------------
 
     async def read_messages(self) -> None:
         """Handle everything that the agent prints, until it closes its output."""

@@ -34,7 +34,7 @@ def find_unreported_lfs_content(space: LocalSpace, remote: str) -> LargeContent 
 
     record_path = os.path.join(space.store_dir, _REPORTED_FILE)
     reported, pointers = read_cache_file(record_path, list[str]) or [], dict[str, str]()
-    rows = candidates.list_recent_commits(
+    rows = candidates.list_recent_candidate_commits(
         space.refresh_view(), space.replica, MAX_CANDIDATES_SCANNED
     )
     unreported = [(commit, base) for _, commit, base in rows if commit not in reported]

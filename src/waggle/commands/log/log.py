@@ -208,13 +208,13 @@ class Digest(Model, frozen=True, kw_only=True):
     digest: str
 
 
-def _format_digest(result: Digest) -> Iterator[str]:
+def _format_state_hash(result: Digest) -> Iterator[str]:
     yield f"version {result.version}"
     yield from (f"{replica} {seq}" for replica, seq in result.admitted.items())
     yield result.digest
 
 
-@operation("digest", example="waggle digest", show=_format_digest, reads=True)
+@operation("digest", example="waggle digest", show=_format_state_hash, reads=True)
 def digest(context: Context) -> Digest:
     """Print a digest of this device's state.
 

@@ -160,7 +160,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
             context.space, body, agents, context.agent, key=key, content=content
         )
     )
-    prompts.cache_long_prompt(context.space, task.id, full_prompt)
+    prompts.save_oversized_prompt_locally(context.space, task.id, full_prompt)
     return task
 
 

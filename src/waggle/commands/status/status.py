@@ -29,7 +29,7 @@ from waggle.commands.worker.summary import (
     format_queue_summary,
 )
 from waggle.errors import WaggleError
-from waggle.git.private_refs import filter_private_refs, get_private_ref_patterns, may_have_refs
+from waggle.git.private_refs import get_private_ref_patterns, may_have_refs, select_private_refs
 from waggle.ranking.candidates import exist_for_task, get_origin
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
@@ -194,10 +194,10 @@ def status(context: Context) -> StatusShape:
         ),
         fact_conflicts=FACTS.count_conflicts(db),
         agents=dict(sorted(Counter(item.state for item in list_agents(context)).items())),
-        held=len(filter_private_refs(refs, "held", space.name)),
-        unpushed=len(filter_private_refs(refs, "unpushed", space.name)) if remotes else 0,
+        held=len(select_private_refs(refs, "held", space.name)),
+        unpushed=len(select_private_refs(refs, "unpushed", space.name)) if remotes else 0,
         refused=len(
-            {name.split(",")[2] for name in filter_private_refs(refs, "refused", space.name)}
+            {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
         ),
         race=_find_latest_race(context),
         work=_load_queue_summary(context),

@@ -263,7 +263,7 @@ class _QueueImporter:
             task = tasks_by_id.get(lines.get(entry.number, ""))
             if task is None or task.state != "open":
                 continue
-            prompt, notes = task.body.prompt, parsed.get_notes(entry.item)
+            prompt, notes = task.body.prompt, parsed.get_item_notes(entry.item)
             full_prompt = f"{task.body.title}{NOTES_SEPARATOR}{notes}" if notes else ""
             stored_prompt = prompts.truncate_for_entry(full_prompt)
             has_own_prompt = bool(prompt) and NOTES_SEPARATOR not in prompt
@@ -284,7 +284,7 @@ class _QueueImporter:
                         if writes
                         else self.context.space.append(draft, self.context.agent)
                     )
-                    prompts.cache_long_prompt(self.context.space, task_id, full_prompt)
+                    prompts.save_oversized_prompt_locally(self.context.space, task_id, full_prompt)
                     self.reprompted += [] if task_id in new_ids else [task_id]
 
     def _find_imported_elsewhere(self) -> dict[str, str]:

@@ -216,7 +216,7 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     prompt = context.expand_file_argument(request.prompt or "")
     body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
     written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
-    prompts.cache_long_prompt(context.space, written.id, prompt)
+    prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
     task = context.resolve_task(written.id)
     similar_tasks = find_similar_tasks(
         context.space.refresh_view(), task.body.title, (task.at, task.id)
@@ -398,7 +398,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     superseded = output.select_superseded_writes(context, task, values, request.supersedes)
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
     outcome = _append_task_edit(context, body, new_bounds, prompts.build_prompt_attachment(prompt))
-    prompts.cache_long_prompt(context.space, task, prompt)
+    prompts.save_oversized_prompt_locally(context.space, task, prompt)
     return outcome
 
 
