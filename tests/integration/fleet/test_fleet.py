@@ -1,8 +1,8 @@
 """Random fleet scenarios, and planted bugs that they must find and shrink.
 
 A failing scenario is printed as a few steps. Replay them with `FLEET="device1 write 7, device1 sync
-2" pytest tests/fleet -k given`. Setting FLEET_LIVES runs that many scenarios, and also shrinks
-those that expose the planted bugs.
+2" pytest tests/integration/fleet -k given`. Setting FLEET_LIVES runs that many scenarios, and also
+shrinks those that expose the planted bugs.
 """
 
 from __future__ import annotations
