@@ -117,8 +117,15 @@ def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
     line = try_parse_without_click([*operation.name.split(), *argv])
     if line is None or line.operation is not operation:
         return  # left to click, or `members trust`
-    context = click_app.build_click_command(operation).make_context(operation.name, list(argv))
-    assert line.values == context.params
+    assert line == click_app.parse_with_click([*operation.name.split(), *argv])
+
+
+def test_both_parsers_collect_the_candidates_of_approve() -> None:
+    argv = ["approve", "one", "two"]
+    line = try_parse_without_click(argv)
+    assert line is not None
+    assert line.values["result"] == ("one", "two")
+    assert line == click_app.parse_with_click(argv)
 
 
 @pytest.mark.parametrize("name", COMMAND_NAMES)

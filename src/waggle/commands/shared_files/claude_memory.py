@@ -40,7 +40,7 @@ def require_compatible_settings(context: Context) -> None:
             "invalid",
             f"git tracks {claude_memory.SETTINGS_FILE}, but it has to hold a path that is "
             "specific to this device",
-            "Remove the file from git's index with `git rm --cached`, then try again.",
+            "Stop tracking the file in git, but keep it on disk, then try again.",
         )
 
 
