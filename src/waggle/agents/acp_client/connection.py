@@ -8,7 +8,7 @@ import json
 import re
 from typing import Any
 
-from waggle.agents.acp_client.protocol import (
+from .protocol import (
     INVALID_PARAMS,
     METHOD_NOT_FOUND,
     TEXT_CHARS_MAX,
@@ -24,7 +24,6 @@ from waggle.agents.acp_client.protocol import (
     iter_lines,
     print_line,
 )
-
 from .tool_calls import Permissions, ToolCall
 
 CALLS_MAX = 256

@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from waggle.agents.acp_client.protocol import (
+from .connection import Connection
+from .protocol import (
     AUTH_REQUIRED,
     SESSION_LOST,
     AgentError,
@@ -16,8 +17,6 @@ from waggle.agents.acp_client.protocol import (
     get_text,
     print_line,
 )
-
-from .connection import Connection
 
 PROTOCOL_VERSION = 1
 SANDBOXED_MODES = ("bypassPermissions", "agent-full-access", "full-access", "yolo")
