@@ -41,7 +41,8 @@ from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.messages import read_agent_message

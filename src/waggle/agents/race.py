@@ -35,6 +35,7 @@ from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.final_checks import BroughtTest, FinalChecks
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.runner import TestEnvironment, TestPlan
+from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
@@ -74,6 +75,7 @@ class Race:
         task: Task,
         options: RaceOptions,
         test_env: TestEnvironment,
+        settings: TestSettings,
         brokers: BrokerPool,
         on_event: Listener,
         hidden_tests: HiddenTests | None = None,
@@ -82,6 +84,7 @@ class Race:
         self.task = task
         self.options = options
         self.test_env = test_env
+        self.settings = settings
         self.brokers = brokers
         self.on_event = on_event
         self.hidden_tests = hidden_tests
@@ -421,7 +424,7 @@ class Race:
             tests=tests,
             work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
             report_globs=body.results,
-            timeout_s=self.options.test_timeout_s,
+            timeout_s=self.settings.timeout_s,
         )
 
     async def _test_candidate(self, run: Run, candidate: str, commit: str) -> None:

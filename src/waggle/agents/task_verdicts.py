@@ -21,7 +21,8 @@ from waggle.testrunner import baselines
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.gate import GateRequest, judge_candidate
 from waggle.testrunner.mixed_trees import TreeMixer
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
 from waggle.testrunner.suite_run import SuiteRun
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.testrunner.verdict import Evidence, RunName
@@ -49,9 +50,10 @@ class TaskJudge:
         self._environments = environments
         self._plan = plan
         timeout_s = plan.timeout_s or DEFAULT_TEST_TIMEOUT_S
-        self._runner = SuiteRunner(
-            space, environments, plan.tests, directory, timeout_s, plan.report_globs
+        settings = TestSettings(
+            commands=plan.tests, timeout_s=timeout_s, report_globs=plan.report_globs
         )
+        self._runner = SuiteRunner(space, environments, settings, directory)
 
     async def find_test_environment(
         self, commit: str, base_env: TestEnvironment

@@ -58,6 +58,12 @@ class Verdict(Model, frozen=True, kw_only=True):
     """The digest of the queue's test commands, if that number was measured with them."""
     approved_by: Reason = ""
     """The reviewer agent that approved it, or `--work` if the task allows these edits."""
+    flaky_tests: Names = ()
+    """Tests that failed and then passed on the same tree. They neither prove nor fail a change."""
+    caveats: Names = ()
+    """What the test runs could not show, such as a changed file that no test loaded."""
+    shares_target_failure: bool = False
+    """Whether it failed only on what the target fails too, so that a retry would not help."""
 
     @property
     def is_accepted(self) -> bool:
@@ -92,12 +98,14 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
         ("changed expectations", verdict.changed_expectations),
         ("failing tests", verdict.failing_tests),
         ("already failing", verdict.already_failing),
+        ("flaky tests", verdict.flaky_tests),
         ("edited test files", verdict.edited_tests),
         ("added packages", verdict.added_packages),
     )
     yield from (
         f"{title}: {_format_stored_names(names, names_max)}" for title, names in groups if names
     )
+    yield from (f"caveat: {caveat}" for caveat in verdict.caveats[:names_max])
     if verdict.approved_by:
         yield f"approved by: {verdict.approved_by}"
 

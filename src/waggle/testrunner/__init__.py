@@ -4,9 +4,11 @@ ecosystems/          everything specific to a language or tool; other modules qu
 detect               finds a project's test command
 environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
+settings             the commands, limits and excuses that decide how a tree is tested
 runner               runs test commands in a sandboxed checkout
 shared_ports         keeps test runs without a private network from colliding on ports
 baselines            runs the tests on the base, and compares later runs with that
+baseline_check       decides whether the baseline can judge a change on this machine
 recording            records test runs in the log as checks
 environments         caches one environment for each set of dependencies
 setup_plans          decides which setup command a commit needs

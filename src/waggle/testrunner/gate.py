@@ -130,6 +130,7 @@ class _GateRuns:
         return replace(
             self.request.evidence,
             change=change,
+            excuses=self.suite_runner.settings.excuses,
             added_packages=list_added_packages(self.repository, self.base, self.commit),
             missing_setup=self._describe_missing_setup(change),
             target_has_other_tests=bool(queued.harness),

@@ -32,8 +32,6 @@ from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
-DEFAULT_TEST_TIMEOUT_S = 900.0
-"""The default time limit for one run of a test command."""
 SHARED_CHECKOUT_FILES_MIN = 3000
 """In repositories with at least this many files, test runs share one checkout of the base."""
 OUTPUT_LINES_MAX = 20_000
@@ -59,6 +57,8 @@ class TestPlan(Struct, frozen=True, kw_only=True):
     """The reporting mode of each command that does not tolerate the default."""
     files: Mapping[str, bytes] = {}
     """Files to write over the checkout before the tests run, by path."""
+    only_tests: tuple[str, ...] = ()
+    """The names of the tests to run. A runner that cannot select tests runs all of them."""
 
 
 class TestRun(Struct, frozen=True, kw_only=True):
@@ -221,6 +221,7 @@ async def _run_test_command(
     reporter_env = await asyncio.to_thread(
         reporting.create_reporter_env, env.sandbox, tree, files, mode, plan.report_globs
     )
+    reporter_env = msgspec.structs.replace(reporter_env, only_tests=plan.only_tests)
     reporter_variables = await asyncio.to_thread(
         reporting.install_reporters, reporter_env, env.environ, mode
     )

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from waggle.testrunner import results
 from waggle.testrunner.results import TestOutcome, TestResults
+from waggle.testrunner.settings import Excuses
 
 _PASSING = frozenset({"passed", "xpassed"})
 _NOT_RUN = frozenset({"skipped", "xfailed"})
@@ -48,6 +49,16 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     def failing(self) -> frozenset[str]:
         """The names of the failing tests."""
         return frozenset(name for name, outcome in self.outcomes.items() if outcome == "failed")
+
+    @property
+    def unloaded(self) -> frozenset[str]:
+        """The test files, modules and packages that failed to load or build."""
+        return frozenset().union(*(result.results.unloaded for result in self.commands.values()))
+
+    @property
+    def failing_cases(self) -> frozenset[str]:
+        """The failing tests that ran, as opposed to whole commands and files that failed."""
+        return self.failing - self.unloaded - set(map(format_command_as_test_name, self.commands))
 
     @property
     def passing(self) -> frozenset[str]:
@@ -127,28 +138,29 @@ def _combine_results(first: CommandResult, second: CommandResult) -> CommandResu
     )
 
 
-def find_excusable_failures(baseline: SuiteRun) -> frozenset[str]:
-    """Return the failures of `baseline` that later trees may keep: named tests only.
+def find_excusable_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[str]:
+    """Return the failures of `baseline` that later trees may keep.
 
-    A command that fails without naming a test could be hiding any number of new failures.
+    Unless `excuses` lists it, that is only a named test that ran. A command or a test file that
+    fails as a whole could be hiding any number of new failures.
     """
-    return baseline.failing - set(map(format_command_as_test_name, baseline.commands))
+    listed = frozenset(filter(excuses.is_listed, baseline.failing))
+    return listed | baseline.failing_cases if excuses.is_automatic else listed
 
 
-def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
+def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> frozenset[str]:
     """Return the tests that fail in `run` and that `baseline` does not excuse.
 
     Failures under new names are excused if at least as many of the baseline's failing tests are
     gone, because they may be the same tests, renamed.
     """
-    excused = find_excusable_failures(baseline)
+    excused = find_excusable_failures(baseline, excuses)
     new_failures = run.failing - excused
     known_names = baseline.outcomes.keys() | set(map(format_command_as_test_name, run.commands))
-    unloaded = {name for result in run.commands.values() for name in result.results.unloaded}
     if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there
         return new_failures
     missing = {name for name in excused - run.outcomes.keys() if not _was_fixed(name, run)}
-    if new_failures.isdisjoint(known_names | unloaded) and len(new_failures) <= len(missing):
+    if new_failures.isdisjoint(known_names | run.unloaded) and len(new_failures) <= len(missing):
         return frozenset()
     return new_failures
 

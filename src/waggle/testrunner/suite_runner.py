@@ -6,7 +6,7 @@ import asyncio
 import os
 import tempfile
 from collections import OrderedDict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -19,6 +19,7 @@ from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
 from waggle.testrunner.runner import TestPlan, TestRun
+from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.suite_run import (
     CommandResult,
     SuiteRun,
@@ -49,18 +50,15 @@ class SuiteRunner:
         self,
         space: LocalSpace,
         environments: EnvironmentCache,
-        commands: Sequence[str],
+        settings: TestSettings,
         directory: str,
-        timeout_s: float,
-        reports: tuple[str, ...] = (),
     ) -> None:
-        """Check out trees under `directory`. `reports` are globs of the tests' own reports."""
+        """Run the commands in `settings`, and check out trees under `directory`."""
         self.space = space
         self.environments = environments
-        self.commands = tuple(commands)
+        self.settings = settings
+        self.commands = settings.commands
         self.directory = directory
-        self.timeout_s = timeout_s
-        self._reports = reports
         self._reporting_modes: dict[str, ReportingMode] = {}
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
         self._running: dict[str, asyncio.Lock] = {}
@@ -111,7 +109,9 @@ class SuiteRunner:
         self._tested.pop(notes, None)
         baselines.discard_baseline(self.space, notes)
 
-    async def run_baseline(self, commit: str) -> TestedTree:
+    async def run_baseline(
+        self, commit: str, on_command_start: Callable[[str], None] = lambda _command: None
+    ) -> TestedTree:
         """Test `commit`, and find out how much reporting each command tolerates.
 
         Raises SetupError.
@@ -122,7 +122,10 @@ class SuiteRunner:
             test_env = await self.environments.prepare(commit)
             plan = replace(self._build_test_plan(commit), reporting_modes={})
             test_runs = await baselines.run_baseline(
-                test_env, plan, *self._reserve_checkout_and_log_paths(commit, "base")
+                test_env,
+                plan,
+                *self._reserve_checkout_and_log_paths(commit, "base"),
+                on_command_start,
             )
             self._record_timing(commit, "base", test_runs)
             self._reporting_modes = {
@@ -155,20 +158,28 @@ class SuiteRunner:
             return self._store_result(commit, TestedTree(suite, test_runs or first.test_runs))
 
     async def run_tests_with_modified_files(
-        self, commit: str, purpose: str, files: Mapping[str, bytes] | None = None
+        self,
+        commit: str,
+        purpose: str,
+        files: Mapping[str, bytes] | None = None,
+        only_tests: Sequence[str] = (),
     ) -> TestedTree:
         """Test `commit` with `files` written over it, without using the cache."""
         try:
             test_env = await self.environments.prepare(commit)
         except SetupError as error:
             return TestedTree(SuiteRun(setup_error=error.message))
-        plan = replace(self._build_test_plan(commit), files=files or {})
+        plan = replace(
+            self._build_test_plan(commit), files=files or {}, only_tests=tuple(only_tests)
+        )
         directory, logs = self._reserve_checkout_and_log_paths(commit, purpose)
         test_runs = [
             await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
             for test_run in await runner.run_tests(test_env, plan, directory, logs)
         ]
-        self._record_timing(commit, purpose, test_runs, partial=b"" in plan.files.values())
+        self._record_timing(
+            commit, purpose, test_runs, partial=b"" in plan.files.values() or bool(only_tests)
+        )
         return TestedTree(_summarize_runs(test_runs), tuple(test_runs))
 
     def _get_lock(self, commit: str) -> asyncio.Lock:
@@ -191,8 +202,8 @@ class SuiteRunner:
             base=commit,
             commit=commit,
             tests=self.commands,
-            report_globs=self._reports,
-            timeout_s=self.timeout_s,
+            report_globs=self.settings.report_globs,
+            timeout_s=self.settings.timeout_s,
             reporting_modes=self._reporting_modes,
         )
 

@@ -27,6 +27,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     has_reported_tests_in_file,
     is_static_check,
 )
+from waggle.testrunner.settings import Excuses
 from waggle.testrunner.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -74,6 +75,7 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """How many tests the candidate added that this one is a rebase of."""
     required_commands: tuple[str, ...] = ()
     """Commands that must succeed even if they fail on the start commit: the task's own tests."""
+    excuses: Excuses = Excuses()
     uncounted_commands: tuple[str, ...] = ()
     """Commands that do not run on the branch, so their tests are not part of its test count."""
     target_has_other_tests: bool = False
@@ -188,7 +190,7 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
 
 
 def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> frozenset[str]:
-    failures = set(find_new_failures(base, own))
+    failures = set(find_new_failures(base, own, evidence.excuses))
     for command in evidence.required_commands:
         result = own.commands.get(command)
         if result is not None and result.exit:
@@ -389,7 +391,9 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     if base is None or own is None or own.setup_error:
         return verdict
     uncounted = evidence.uncounted_commands
-    already_failing = (own.failing & find_excusable_failures(base)) - set(verdict.failing_tests)
+    already_failing = (own.failing & find_excusable_failures(base, evidence.excuses)) - set(
+        verdict.failing_tests
+    )
     return replace(
         verdict,
         already_failing=_limit_names(already_failing),

@@ -6,12 +6,15 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 
+from msgspec.structs import replace
+
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state.branch import FAILING_MAX, TreeCheck
-from waggle.testrunner import runner
+from waggle.testrunner.baseline_check import check_baseline
 from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import Excuses, TestSettings
 from waggle.testrunner.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -20,10 +23,8 @@ from waggle.testrunner.suite_run import (
 )
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.loader import compute_tests_digest
-from waggle.workqueue.target import WorkSettings
 from waggle.worktree import commits
 
 COLLAPSE_RATIO = 2
@@ -60,10 +61,9 @@ class QueueTests:
             return self
         if combined not in self._extended:
             runner = self.runner
+            settings = replace(runner.settings, commands=combined)
             self._extended[combined] = QueueTests(
-                SuiteRunner(
-                    runner.space, runner.environments, combined, runner.directory, runner.timeout_s
-                )
+                SuiteRunner(runner.space, runner.environments, settings, runner.directory)
             )
         await self._extended[combined].establish_baseline(self.onto)
         return self._extended[combined]
@@ -94,31 +94,16 @@ class QueueTests:
 
     async def _run_baseline(self, onto: str) -> TestedTree:
         try:
-            tested = await self.runner.run_baseline(onto)
+            checked = await check_baseline(self.runner, onto, excuses_failures=True)
         except SetupError as error:
             message = f"no agent was started, because on the target {error.message}"
             raise WaggleError("failed", message, error.next_step) from error
-        self._blocker_warnings = []
-        for test_run in tested.test_runs:
-            blocker = runner.find_run_blocker(self.test_env, test_run)
-            if blocker is not None and test_run.ended.exit and not blocker.is_fatal:
-                self._blocker_warnings.append(f"{blocker.message}. {blocker.next_step}")
-            if blocker is not None and blocker.is_fatal:
-                self.runner.forget_result(onto)
-                environments = self.runner.environments
-                if await asyncio.to_thread(environments.force_locked_installs, onto):
-                    return await self._run_baseline(onto)
-                raise WaggleError(
-                    "environment",
-                    f"the tests cannot run here, so no agent was started: {blocker.message}\n"
-                    f"{read_last_lines(test_run.log)}",
-                    blocker.next_step,
-                )
-        return tested
+        self._blocker_warnings = list(checked.warnings)
+        return checked.tested
 
     def list_baseline_warnings(self) -> list[str]:
         """Return what the user has to know about tests that already fail on the target."""
-        excused = find_excusable_failures(self.baseline)
+        excused = find_excusable_failures(self.baseline, self.runner.settings.excuses)
         warnings = [
             f"{command} already fails on the target and names no failing test, so no candidate is"
             " accepted unless it makes that command pass"
@@ -140,14 +125,15 @@ class QueueTests:
         """
         runner = self.runner
         baseline = self.baseline if onto == self.onto else (await self._run_baseline(onto)).suite
+        excuses = runner.settings.excuses
         cached = runner.find_cached_result(commit)
-        if cached is not None and _is_failed_or_invalid_run(baseline, cached.suite):
+        if cached is not None and _is_failed_or_invalid_run(baseline, cached.suite, excuses):
             runner.forget_result(commit)  # a repeated request must rerun the tests
         tested = await runner.test_commit(commit, "branch")
-        if tested.suite.failing and _is_failed_or_invalid_run(baseline, tested.suite):
+        if tested.suite.failing and _is_failed_or_invalid_run(baseline, tested.suite, excuses):
             tested = await runner.rerun_and_drop_flaky_failures(commit)
         return self.build_tree_check_entry(
-            commit, tested, passes=not _is_failed_or_invalid_run(baseline, tested.suite)
+            commit, tested, passes=not _is_failed_or_invalid_run(baseline, tested.suite, excuses)
         )
 
     def build_tree_check_entry(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
@@ -174,10 +160,10 @@ def _has_test_count_collapsed(count_before: int, suite: SuiteRun) -> bool:
     return suite.count_tests() * COLLAPSE_RATIO < count_before
 
 
-def _is_failed_or_invalid_run(baseline: SuiteRun, suite: SuiteRun) -> bool:
+def _is_failed_or_invalid_run(baseline: SuiteRun, suite: SuiteRun, excuses: Excuses) -> bool:
     return bool(
         suite.setup_error
-        or find_new_failures(baseline, suite)
+        or find_new_failures(baseline, suite, excuses)
         or explain_invalid_run(baseline, suite)
     )
 
@@ -197,10 +183,9 @@ def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleErro
 def build_queue_tests(
     space: LocalSpace,
     test_env: TestEnvironment,
-    settings: WorkSettings,
+    settings: TestSettings,
     directory: str,
     on_setup: Callable[[str], None],
-    timeout_s: float = DEFAULT_TEST_TIMEOUT_S,
 ) -> QueueTests:
     """Return the tests that `settings` names, which check out trees below `directory`.
 
@@ -208,4 +193,4 @@ def build_queue_tests(
     """
     logs = space.get_run_path(os.path.basename(directory))
     environments = EnvironmentCache(test_env, settings.setup, directory, logs, on_setup)
-    return QueueTests(SuiteRunner(space, environments, settings.tests, directory, timeout_s))
+    return QueueTests(SuiteRunner(space, environments, settings, directory))

@@ -18,7 +18,8 @@ from waggle.sandbox.network.gateway import (
     require_enforceable_allow_list,
 )
 from waggle.space import LocalSpace
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
 from waggle.utils.local_time import find_last_time
 from waggle.workqueue import policy, target
 from waggle.workqueue.attempts import AttemptContext, ClosableBrokers
@@ -135,10 +136,13 @@ class WorkerFactory:
         tests = build_queue_tests(
             self._space,
             test_env,
-            settings,
+            TestSettings(
+                commands=commands,
+                setup=settings.setup,
+                timeout_s=arguments.timeout_s or DEFAULT_TEST_TIMEOUT_S,
+            ),
             arguments.directory,
             lambda message: self._listen(Event(event="set_up", task="", message=message)),
-            arguments.timeout_s or DEFAULT_TEST_TIMEOUT_S,
         )
         options = WorkerOptions(
             agents=tuple(

@@ -18,6 +18,7 @@ from waggle.testrunner.ecosystems.reporter_env import (
 from waggle.testrunner.reporting import junit
 from waggle.testrunner.results import TestResults
 from waggle.testrunner.runner import _parse_output_summary
+from waggle.testrunner.settings import Excuses
 from waggle.testrunner.suite_run import CommandResult, build_suite_run, find_new_failures
 from waggle.utils.parsing import InputLimitError
 
@@ -94,5 +95,5 @@ def test_known_failure_at_the_end_of_cut_output_excuses_nothing(tmp_path: Path) 
         assert results is not None
         runs.append(build_suite_run({"t": CommandResult(exit=1, results=results)}))
     base, cut = runs
-    assert not find_new_failures(base, base)
-    assert find_new_failures(base, cut)
+    assert not find_new_failures(base, base, Excuses())
+    assert find_new_failures(base, cut, Excuses())

@@ -20,9 +20,10 @@ from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathCh
 from waggle.ranking.ballot import Standing
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.testrunner import baselines, recording, runner
+from waggle.testrunner import baselines, recording
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.runner import TestPlan, TestRun
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
 from waggle.testrunner.verdict import Evidence
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
@@ -187,7 +188,7 @@ async def _test_combined(
         tests=task.body.tests,
         work_paths=read_allowed_and_denied_globs(context.space.refresh_view(), task),
         report_globs=task.body.results,
-        timeout_s=task.body.timeout_s or runner.DEFAULT_TEST_TIMEOUT_S,
+        timeout_s=task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
     )
     environments = sandbox_options.build_environment_cache(context, task, directory)
     judge = TaskJudge(context.space, task.id, environments, plan, directory)

@@ -7,9 +7,10 @@ from functools import partial
 
 from waggle.commands import sandbox_options
 from waggle.commands.context import Context
-from waggle.commands.results.check import detect_test_commands
+from waggle.commands.test_detection import detect_test_commands
 from waggle.space import Draft
 from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import TestSettings
 from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.policy import WorkPolicy
 from waggle.workqueue.target import WorkSettings
@@ -26,7 +27,8 @@ def build_tests(
 ) -> QueueTests:
     """Return the tests that `settings` names, which check out trees below `directory`."""
     on_setup = partial(context.emit, "set_up")
-    return build_queue_tests(context.space, test_env, settings, directory, on_setup)
+    test_settings = TestSettings(commands=settings.tests, setup=settings.setup)
+    return build_queue_tests(context.space, test_env, test_settings, directory, on_setup)
 
 
 async def build_tests_and_run_baseline(

@@ -26,7 +26,8 @@ from waggle.commands.sandbox_options import SandboxOptions, build_test_environme
 from waggle.sandbox.backend import describe_isolation
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
 
 RaceEnvironments: TypeAlias = tuple[TestEnvironment, HiddenTests | None]
 """The environment for agents and tests, and the hidden tests, if any."""
@@ -87,12 +88,20 @@ def run_race(
         chain_bytes_max=request.max_size,
         session=context.environ.get("WAGGLE_SESSION"),
     )
+    settings = TestSettings(
+        commands=task.body.tests,
+        setup=task.body.setup,
+        timeout_s=options.test_timeout_s,
+        report_globs=task.body.results,
+    )
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
     context.on_event = wrap_with_event_log(space, context.on_event)
     with contextlib.closing(BrokerLauncher(context, task.id)) as broker:
-        race = Race(space, task, options, test_env, broker, context.on_event, hidden_tests)
+        race = Race(
+            space, task, options, test_env, settings, broker, context.on_event, hidden_tests
+        )
         race.only_slots, race.publish = only, publish
         return race, orchestration.execute_race(race, context.run_async)
 

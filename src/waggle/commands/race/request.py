@@ -19,7 +19,6 @@ from waggle.agents.conversation import SILENCE_TIMEOUT_S
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
-from waggle.commands.results.check import detect_test_commands
 from waggle.commands.results.question import JudgeOption
 from waggle.commands.sandbox_options import (
     SECONDS_MAX,
@@ -34,6 +33,7 @@ from waggle.commands.sandbox_options import (
     WritableOpt,
 )
 from waggle.commands.tasks import edit
+from waggle.commands.test_detection import detect_test_commands
 from waggle.errors import WaggleError
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.sandbox.symlinks import is_package_environment

@@ -22,57 +22,13 @@ from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, find_task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, differential, recording
-from waggle.testrunner.detect import (
-    adapt_to_setup,
-    find_nearest_test_command,
-    suggest_build_options,
-)
-from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.relative_paths import prepend_cd
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestPlan, TestRun
+from waggle.testrunner.runner import TestPlan, TestRun
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
-from waggle.workqueue import leaderboard, policy
+from waggle.workqueue import leaderboard
 from waggle.worktree import run_dirs
-
-
-def detect_test_commands(
-    context: Context, near: str = "", setup: str | None = None
-) -> tuple[str, ...]:
-    """Detect the project's test command, report it and return it.
-
-    Tests in the directory `near` are preferred. `setup` is the command that prepares them.
-    """
-    root = context.repository.work_tree
-    directory, detected = (
-        find_nearest_test_command(root, near, context.environ) if root else ("", None)
-    )
-    if root is None or detected is None:
-        message = (
-            "no tests were found, so candidates will not be tested; specify a command with --test"
-        )
-        context.emit("warning", message)
-        return ()
-    command = prepend_cd(directory, adapt_to_setup(setup, detected.command))
-    context.emit("tests", detected.reason, command=command)
-    _note_configured_tests(context, command)
-    project = Project(os.path.join(root, directory), context.environ)
-    if build := suggest_build_options(project, detected.command):
-        message = "compiled code is tested as it is built now; if agents may change it, pass"
-        context.emit("warning", f"{message} {build}")
-    return (context.make_command_portable(command),)
-
-
-def _note_configured_tests(context: Context, detected: str) -> None:
-    """Point out that the queue's settings name other tests than the `detected` command."""
-    try:
-        configured = policy.read_policy(context.repository, "HEAD").policy.tests
-    except WaggleError:  # The queue reports invalid settings when it needs them.
-        return
-    if configured and configured != (detected,):
-        message = f"the tests in {policy.POLICY_FILE} differ, and apply only to `waggle work`"
-        context.emit("warning", f"{message}; pass --test to choose the command")
 
 
 class Checked(Model, frozen=True, kw_only=True):

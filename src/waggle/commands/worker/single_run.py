@@ -13,7 +13,7 @@ from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
 from waggle.commands.race.launch import build_race_environments, run_race
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.results.check import detect_test_commands
+from waggle.commands.test_detection import detect_test_commands
 from waggle.errors import WaggleError
 from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run

@@ -75,6 +75,8 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
     """The path of that directory inside the sandbox."""
     report_globs: Sequence[str] = ()
     """Globs of the reports that the test command writes itself."""
+    only_tests: Sequence[str] = ()
+    """The names of the tests to run, as an earlier run reported them. If empty, all tests run."""
     overlay_changes_dir: str = ""
     """The host path of the directory that receives the run's changes to mounted directories."""
     passing_canary: str

@@ -1,0 +1,39 @@
+"""The settings that decide how a tree is tested, for every command that tests one."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+
+from msgspec import Struct
+
+DEFAULT_TEST_TIMEOUT_S = 900.0
+"""The default time limit for one run of a test command."""
+
+
+class Excuses(Struct, frozen=True, kw_only=True):
+    """Which failures of the target a later tree may keep."""
+
+    known_failures: tuple[str, ...] = ()
+    """The names, or globs of names, that the project lists as failing."""
+    is_automatic: bool = True
+    """Whether a named test that fails on the target is excused without being listed."""
+
+    def is_listed(self, name: str) -> bool:
+        """Return whether `known_failures` lists the test, test file or command `name`."""
+        return any(name == entry or fnmatchcase(name, entry) for entry in self.known_failures)
+
+
+class TestSettings(Struct, frozen=True, kw_only=True):
+    """How the tests of a project or task run."""
+
+    commands: tuple[str, ...] = ()
+    slow_commands: tuple[str, ...] = ()
+    """Commands that run only on the integration branch, and before a race's winner lands."""
+    setup: str | None = None
+    timeout_s: float = DEFAULT_TEST_TIMEOUT_S
+    """The time limit for one run of one command."""
+    report_globs: tuple[str, ...] = ()
+    """Globs of the reports that the tests write themselves."""
+    excuses: Excuses = Excuses()
+    allows_placeholder_tests: bool = False
+    """Whether the commands may pass without reading any source file."""
