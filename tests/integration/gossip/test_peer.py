@@ -65,6 +65,7 @@ class ObservedPeer:
         wait_until("to be heard again", is_received)
 
     def wait_for_peers(self, *nodes: str, space: str = "main") -> None:
+        """Wait until this peer can reach `nodes`. They may not be able to reach it yet."""
         self.wait_until("meeting", lambda: self.peer.list_connected_replicas(space) >= set(nodes))
 
     def list_texts(self) -> list[bytes]:
@@ -125,6 +126,7 @@ def test_messages_reach_other_peers_in_order_but_not_the_sender(open_peer: PeerF
         other.wait_for_message(texts[-1])
         assert other.list_texts() == texts
         assert {peer_a.node for peer_a in other.events if peer_a.kind == "said"} == {ONE}
+    peer_b.wait_for_peers(ONE)
     peer_b.peer.publish("main", "frame", b"frame")
     peer_a.wait_for_message(b"frame", TWO)
     assert peer_a.list_texts() == []
@@ -132,7 +134,7 @@ def test_messages_reach_other_peers_in_order_but_not_the_sender(open_peer: PeerF
 
 def test_messages_reach_only_peers_that_joined_the_space(open_peer: PeerFactory) -> None:
     peer_a, peer_b = open_peer(ONE, "a", "b"), open_peer(TWO, "b")
-    peer_b.wait_for_peers(ONE, space="b")
+    peer_a.wait_for_peers(TWO, space="b")
     peer_a.peer.publish("a", "said", b"in a")
     peer_a.peer.publish("b", "said", b"in b")
     peer_b.wait_for_message(b"in b")
@@ -150,6 +152,7 @@ def test_two_projects_do_not_mix(open_peer: PeerFactory, discovery_dir: str) -> 
     other = open_peer(ONE, project="cd" * 16)
     peer_a, peer_b = open_peer(TWO), open_peer(THREE)
     peer_a.wait_for_peers(THREE)
+    peer_b.wait_for_peers(TWO)
     assert (peer_a.peer.link_count, other.peer.link_count) == (1, 0)
     other.peer.publish("main", "said", b"other project")
     peer_b.peer.publish("main", "said", b"end")
@@ -204,7 +207,7 @@ def test_peers_find_each_other_by_multicast_if_enabled(open_peer: PeerFactory) -
     require_multicast()
     peer_a = open_peer(ONE, meeting=None, discover=True, open=True)
     peer_b = open_peer(TWO, meeting=None, discover=True, open=True)
-    peer_a.wait_for_peers(TWO)
+    peer_b.wait_for_peers(ONE)
     peer_b.peer.publish("main", "said", b"over the network")
     peer_a.wait_for_message(b"over the network")
 
