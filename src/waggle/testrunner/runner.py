@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import uuid
 from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
@@ -26,6 +27,7 @@ from waggle.testrunner.checkout import TestCommit
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.environment_errors import find_blocker
 from waggle.testrunner.output_parser import TestOutput, parse_summary
+from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
@@ -36,6 +38,7 @@ SHARED_CHECKOUT_FILES_MIN = 3000
 """In repositories with at least this many files, test runs share one checkout of the base."""
 OUTPUT_LINES_MAX = 20_000
 """Maximum number of output lines that are parsed for test results."""
+RUN_ID_CHARS = 12
 INVALID_RUN_STATUS = 125
 """The exit status of a run that exited with 0 although its reports do not support that."""
 
@@ -78,6 +81,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """Whether a runner that reports every test case was started."""
     marked_invalid: bool = False
     """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
+    reads: FileReads | None = None
+    """The files that the command read, or None if that could not be observed."""
 
 
 class TestEnvironment(Struct, frozen=True, kw_only=True):
@@ -233,7 +238,7 @@ async def _run_test_command(
         log,
         plan.timeout_s,
         hidden_mounts=plan.hidden_mounts,
-        extra_env=reporter_variables,
+        extra_env={**reporter_variables, **build_test_variables()},
     )
     reported, output = (
         await asyncio.to_thread(reporting.read_results, reporter_env),
@@ -264,6 +269,15 @@ async def _run_test_command(
             f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout",
         )
     return test_run
+
+
+def build_test_variables() -> dict[str, str]:
+    """Return the variables that one run of a test command gets.
+
+    Without `CI`, some runners watch for changes or reuse the developer's server. The id is short
+    and alphanumeric, so that it can be part of the name of a database or container.
+    """
+    return {"CI": "true", "WAGGLE_RUN_ID": uuid.uuid4().hex[:RUN_ID_CHARS]}
 
 
 async def prepare_test_command(env: TestEnvironment, tree: Worktree, command: str) -> str:
