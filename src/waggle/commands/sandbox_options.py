@@ -20,10 +20,10 @@ from waggle.state.tasks import Task
 from waggle.store import invitation_secret, operator_key
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
+from waggle.workqueue import policy as work_policy
 from waggle.workqueue import untrusted_tasks
 
-SECONDS_MAX = 10_000_000
-"""The longest allowed timeout: about four months."""
+SECONDS_MAX = work_policy.SECONDS_MAX
 TimeoutOpt = Annotated[
     float | None,
     opt(

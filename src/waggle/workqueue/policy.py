@@ -44,7 +44,12 @@ POLICY_BYTES_MAX = 16 * 1024
 COMMANDS_MAX = 16
 GLOBS_MAX = 256
 HOSTS_MAX = 256
+PORTS_MAX = 64
+SECONDS_MAX = 10_000_000
+"""The longest allowed timeout: about four months."""
 Dollars = Annotated[float, Meta(ge=0)]
+Port = Annotated[int, Meta(ge=1, le=65535)]
+Seconds = Annotated[float, Meta(gt=0, le=SECONDS_MAX)]
 
 
 class Budget(Struct, frozen=True, kw_only=True):
@@ -61,8 +66,18 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
 
     tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """Commands that must pass, for each candidate and for the branch."""
+    slow_tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """Commands that must pass only for the branch, and before a race's winner lands."""
     setup: Line | None = None
     """A command that prepares the tests."""
+    ports: Annotated[tuple[Port, ...], Meta(max_length=PORTS_MAX)] = ()
+    """The local ports that tests can connect to, such as a database's."""
+    test_timeout: Seconds | None = None
+    agent_timeout: Seconds | None = None
+    known_failures: tuple[Line, ...] = ()
+    """The names, or globs of names, of the tests and commands that may fail on the target."""
+    placeholder_tests: bool = False
+    """Whether the tests may pass without reading any source file."""
     review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
     """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
     agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
@@ -106,6 +121,10 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     """Return the policy in the content of a policy file, as `read_policy` does."""
     text, document = _parse_policy_file(data, commit)
     _require_valid_network(text, document, commit)
+    for name in WorkPolicy.__struct_fields__:
+        if _is_in_table(name, document):  # as an unknown setting, it would have no effect
+            line = _find_first_matching_line(text, partial(_is_in_table, name))
+            raise _make_policy_error(commit, line, f"{name} must come before any [table]")
     problem = _find_policy_error(document)
     if problem is not None:
         raise _make_policy_error(
@@ -187,8 +206,11 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
 
 
 def _has_network_setting(document: Mapping[str, Any]) -> bool:
-    tables = (document, *document.values())
-    return any(isinstance(table, Mapping) and "network" in table for table in tables)
+    return "network" in document or _is_in_table("network", document)
+
+
+def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
+    return any(isinstance(table, Mapping) and name in table for table in document.values())
 
 
 def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
@@ -295,7 +317,8 @@ def tighten_policy(
     """
     for agent in agents:
         require_allowed_agent(policy, agent)
-    return WorkPolicy(
+    return msgspec.structs.replace(
+        policy,
         tests=tuple(dict.fromkeys([*policy.tests, *tests])),
         setup=" && ".join(dict.fromkeys(filter(None, [policy.setup, setup]))) or None,
         review=tuple(dict.fromkeys([*policy.review, *review])),
@@ -304,9 +327,7 @@ def tighten_policy(
             night=_min_limit(policy.budget.night, daily_budget),
             task=_min_limit(policy.budget.task, task_budget),
         ),
-        signoff=policy.signoff,
         network=add_allowed_hosts(policy.network, network),
-        forge=policy.forge,
     )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from datetime import time
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
 from waggle.agents.client_sandbox import create_login_manager
@@ -19,7 +20,7 @@ from waggle.sandbox.network.gateway import (
 )
 from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
+from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.utils.local_time import find_last_time
 from waggle.workqueue import policy, target
 from waggle.workqueue.attempts import AttemptContext, ClosableBrokers
@@ -124,6 +125,10 @@ class WorkerFactory:
         """Build the configuration that the worker uses from now on, and save its test settings."""
         arguments = self._arguments
         test_env = self._test_env.with_allowed_hosts(effective_policy.network)
+        sandbox = test_env.sandbox
+        ports = tuple(dict.fromkeys((*sandbox.policy.ports, *effective_policy.ports)))
+        sandbox = sandbox.with_policy(replace(sandbox.policy, ports=ports))
+        test_env = replace(test_env, sandbox=sandbox)
         require_enforceable_allow_list(test_env.sandbox)
         commands = self._resolve_tests(effective_policy)
         settings = WorkSettings(
@@ -139,7 +144,15 @@ class WorkerFactory:
             TestSettings(
                 commands=commands,
                 setup=settings.setup,
-                timeout_s=arguments.timeout_s or DEFAULT_TEST_TIMEOUT_S,
+                slow_commands=effective_policy.slow_tests,
+                timeout_s=arguments.timeout_s
+                or effective_policy.test_timeout
+                or DEFAULT_TEST_TIMEOUT_S,
+                excuses=Excuses(
+                    known_failures=effective_policy.known_failures,
+                    is_automatic=not self._space.is_enrolled,
+                ),
+                allows_placeholder_tests=effective_policy.placeholder_tests,
             ),
             arguments.directory,
             lambda message: self._listen(Event(event="set_up", task="", message=message)),
@@ -166,7 +179,7 @@ class WorkerFactory:
             pool=options.agents if arguments.agents_review else (),
             explain_operator_review=effective_policy.explain_required_review,
         )
-        attempts = self._build_attempt_context(options.jobs, tests, reviews)
+        attempts = self._build_attempt_context(options.jobs, tests, reviews, effective_policy)
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
 
@@ -174,7 +187,7 @@ class WorkerFactory:
         return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)
 
     def _build_attempt_context(
-        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy
+        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy, work_policy: WorkPolicy
     ) -> AttemptContext:
         arguments = self._arguments
         return AttemptContext(
@@ -186,7 +199,7 @@ class WorkerFactory:
             options=RaceOptions(
                 directory=arguments.directory,
                 jobs=jobs,
-                timeout_s=arguments.timeout_s or AGENT_TIMEOUT_S,
+                timeout_s=arguments.timeout_s or work_policy.agent_timeout or AGENT_TIMEOUT_S,
                 silence_s=arguments.silence_s,
                 session=arguments.session,
             ),

@@ -106,6 +106,13 @@ def test_unknown_settings_produce_warnings(world: World) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "expected"),
     [
+        ('setup = "x"\nports = [5432, 70000]\n', 2, "ports[1]: expected"),
+        ('\ntest_timeout = "30m"\n', 2, "test_timeout: expected a number"),
+        ("\nagent_timeout = 0\n", 2, "agent_timeout: expected"),
+        ("\ntest_timeout = nan\n", 2, "test_timeout: expected"),
+        ('\nknown_failures = "test_a"\n', 2, "known_failures: expected a list"),
+        ("\nplaceholder_tests = 1\n", 2, "placeholder_tests: expected"),
+        ('[budget]\nnight = 1\nslow_tests = ["a"]\n', 3, "slow_tests must come before any"),
         ('setup = "x"\ntests = "pytest"\n', 2, "tests: expected a list, got a string"),
         ('\n# a\ntests = [\n  "a",\n  3,\n]\nreview = []\n', 3, "tests[1]: expected a string"),
         ('review = ["a"]\nreview = ["b"]\n', 2, "overwrite"),

@@ -21,7 +21,6 @@ from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
 from waggle.commands.results.question import JudgeOption
 from waggle.commands.sandbox_options import (
-    SECONDS_MAX,
     EnvOpt,
     NetworkOpt,
     NoSandboxOpt,
@@ -44,6 +43,7 @@ from waggle.testrunner import baselines
 from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue import leaderboard
+from waggle.workqueue.policy import SECONDS_MAX
 from waggle.worktree import commits
 
 
