@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping
+import tempfile
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import pytest
@@ -32,14 +33,13 @@ def write_files(tree: Path, files: Mapping[str, str]) -> None:
 
 def make_reporter_env(tree: Path, **fields: object) -> ReporterEnv:
     """Return a reporter environment that lists all files in `tree`."""
-    report = tree.with_name(f"{tree.name}-report")
-    report.mkdir()
+    report = tempfile.mkdtemp(prefix=f"{tree.name}-report", dir=tree.parent)
     reporter_env = ReporterEnv(
         checkout_dir=str(tree),
         sandbox_checkout_dir=str(tree),
         files=[str(path.relative_to(tree)) for path in tree.rglob("*") if path.is_file()],
-        report_dir=str(report),
-        sandbox_report_dir=str(report),
+        report_dir=report,
+        sandbox_report_dir=report,
         passing_canary="Qa1b2c3",
         failing_canary="Qd4e5f6",
         **fields,  # type: ignore[arg-type] # its other fields
@@ -48,9 +48,11 @@ def make_reporter_env(tree: Path, **fields: object) -> ReporterEnv:
     return reporter_env
 
 
-def run_tests(tree: Path, command: str, **environ: str) -> tuple[int, str, TestResults | None]:
+def run_tests(
+    tree: Path, command: str, only_tests: Sequence[str] = (), /, **environ: str
+) -> tuple[int, str, TestResults | None]:
     """Run tests with reporters. Return the exit status, the output and the test case results."""
-    reporter_env = make_reporter_env(tree)
+    reporter_env = make_reporter_env(tree, only_tests=only_tests)
     base_environ = {**os.environ, "HOME": HOME, "PYTEST_CURRENT_TEST": "", **environ}
     reporter_variables = reporting.install_reporters(reporter_env, base_environ)
     completed = run_shell(

@@ -76,7 +76,10 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
     report_globs: Sequence[str] = ()
     """Globs of the reports that the test command writes itself."""
     only_tests: Sequence[str] = ()
-    """The names of the tests to run, as an earlier run reported them. If empty, all tests run."""
+    """The names of the tests to run, as an earlier run reported them. If empty, all tests run.
+
+    A runner may run more. The name of a file, class or suite stands for all its tests.
+    """
     overlay_changes_dir: str = ""
     """The host path of the directory that receives the run's changes to mounted directories."""
     passing_canary: str
@@ -146,6 +149,12 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
         else:
             os.makedirs(os.path.dirname(target), exist_ok=True)
             shutil.copy(source, target)
+        return os.path.join(self.sandbox_report_dir, name)
+
+    def write_to_report_dir(self, name: str, text: str) -> str:
+        """Write a file in the report directory. Return its sandbox path."""
+        with open(os.path.join(self.report_dir, name), "wb") as file:
+            file.write(text.encode(errors="replace"))
         return os.path.join(self.sandbox_report_dir, name)
 
     def install_wrapper(self, environ: Mapping[str, str], wrapper: str, *programs: str) -> None:

@@ -3,9 +3,10 @@
 Each ecosystem's `install_reporters` puts canary tests where they will be compiled or collected, and
 returns the environment variables that make its runners report. A run gets those of all ecosystems
 together. Code that runs in the project's interpreters imports nothing from waggle and is configured
-by three variables: EXAM_REPORT is the file to which it appends one line for each test
-(`ReportedTest` as JSON), and EXAM_PASSES and EXAM_FAILS are the names of the canary tests. `junit`
-and `tap` read the reports that runners write themselves.
+by variables: EXAM_REPORT is the file to which it appends one line for each test (`ReportedTest` as
+JSON), EXAM_PASSES and EXAM_FAILS are the names of the canary tests, EXAM_ROOT is the checkout, and
+EXAM_ONLY is empty or the file that selects tests (`_write_selection`). `junit` and `tap` read the
+reports that runners write themselves.
 
 There are two canary tests, both with random names: one passes, and one is expected to fail. They
 expose a runner or an assertion that was patched to let everything pass.
@@ -59,6 +60,9 @@ FAILURE_MESSAGES_MAX = 500
 _VARYING = re.compile(r"(?<=\b0x)[0-9a-fA-F]{6,}|(?<=\w@)[0-9a-f]{5,8}\b|(?<=[\w\]]:)\d{5}\b")
 """Object addresses as some languages print them, and port numbers. Both vary between runs."""
 
+_NAME_SEPARATORS = ("::", ".", "/", " > ")
+"""What follows the name of a file, class or suite in the names of its tests."""
+
 
 def create_reporter_env(
     sandbox: Sandbox,
@@ -101,11 +105,31 @@ def install_reporters(
         "EXAM_REPORT": os.path.join(reporter_env.sandbox_report_dir, RESULTS_FILE),
         "EXAM_PASSES": reporter_env.passing_canary,
         "EXAM_FAILS": reporter_env.failing_canary,
+        "EXAM_ROOT": reporter_env.sandbox_checkout_dir,
+        "EXAM_ONLY": _write_selection(reporter_env) if reporter_env.only_tests else "",
     }
     for ecosystem in ECOSYSTEMS:
         variables.update(ecosystem.install_reporters(reporter_env, environ) or {})
     wrapper_dir = os.path.join(reporter_env.sandbox_report_dir, "bin")
     return {**variables, "PATH": f"{wrapper_dir}{os.pathsep}{environ.get('PATH') or os.defpath}"}
+
+
+def _write_selection(reporter_env: ReporterEnv) -> str:
+    """Write the file that selects `only_tests`, and return its path in the sandbox.
+
+    Each line is a prefix. A test is selected if its name, followed by `::`, starts with one. So a
+    file, class or suite selects its tests, and reporters need not normalize names: a prefix ends
+    where normalization may have changed the name, or at a line break.
+    """
+    prefixes = set()
+    for name in reporter_env.only_tests:
+        for unnumbered in {name, re.sub(r" \(\d+\)$", "", name)}:
+            intact = re.split(r"[*\r\n]", unnumbered)[0]
+            is_whole = intact == unnumbered and len(intact) < NAME_CHARS_MAX
+            prefixes |= {intact + end for end in (_NAME_SEPARATORS if is_whole else ("",))}
+    return reporter_env.write_to_report_dir(
+        "only", "".join(f"{prefix}\n" for prefix in sorted(prefixes))
+    )
 
 
 def preserve_reporters(command: str) -> str:

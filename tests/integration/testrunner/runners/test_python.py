@@ -157,3 +157,49 @@ def test_it(it): pass
         names.append(list(results.outcomes))
     assert names[0] == names[1]
     assert len(names[0]) == 3
+
+
+SELECTABLE = """\
+import subprocess, sys, unittest
+
+class Cases(unittest.TestCase):
+    def test_a(self):
+        inner = [sys.executable, "-m", "unittest", "test_it.Cases.test_ab"]
+        output = subprocess.run(inner, capture_output=True, text=True).stderr
+        self.fail(output.split(" in ")[0][-10:])
+    def test_ab(self): pass
+
+class Unprepared(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls): raise OSError("connection refused")
+    def test_c(self): pass
+"""
+ODD_NAMES = """\
+import pytest
+
+@pytest.mark.parametrize("it", ["a:41234", "a:41235", "x" * 300, __file__, "ok"], ids=repr)
+def test_odd(it): assert it == "ok"
+"""
+
+
+@pytest.mark.parametrize("runner", ["pytest", "pytest -p xdist -n 2", "unittest"])
+def test_failed_tests_can_be_run_alone(tmp_path: Path, runner: str) -> None:
+    """The first package has none of them, and the runner that a test starts is not affected."""
+    passing = SELECTABLE.partition("    def")[0] + "    def test_other(self): pass\n"
+    files = {"a/test_it.py": passing, "b/test_it.py": SELECTABLE, "b/odd_test.py": ODD_NAMES}
+    write_files(tmp_path, files)
+    command = f"cd a && {PYTHON} -m {runner} && cd ../b && {PYTHON} -m {runner}"
+    _, output, full = run_tests(tmp_path, command)
+    assert full is not None, output
+    assert len(full.failing) == (2 if runner == "unittest" else 6), output
+    assert runner == "unittest" or "b/test_it.py::Cases::test_a" in full.failing
+
+    _, output, alone = run_tests(tmp_path, command, full.failing)
+    assert alone is not None, output
+    assert alone.outcomes == dict.fromkeys(full.failing, "failed")
+    assert alone.canaries_ok is True
+    assert any(message.endswith("Ran 1 test") for message in alone.messages.values())
+
+    _, output, one_file = run_tests(tmp_path, command, ["a/test_it.py"])
+    assert one_file is not None, output
+    assert list(one_file.outcomes.values()) == ["passed"]

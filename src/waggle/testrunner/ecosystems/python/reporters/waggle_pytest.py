@@ -9,7 +9,9 @@ import types
 import unittest
 
 import pytest
-from waggle_report import is_nested_run, mark_started, report_outcome
+from waggle_report import is_nested_run, is_selected, mark_started, read_selection, report_outcome
+
+NO_TESTS_STATUS = 5
 
 if os.environ.get("EXAM_REPORT") and not is_nested_run():
     mark_started()  # before any conftest.py is loaded, which may abort the run
@@ -81,18 +83,31 @@ def matches_any_name(report, names):
 class Reporter:
     """The hooks that observe one pytest session."""
 
-    def __init__(self):
+    def __init__(self, config):
+        # Node ids start at pytest's root directory, which may be one package of several.
+        directory = os.path.join(os.path.relpath(str(config.rootdir), os.environ["EXAM_ROOT"]), "")
+        self.directory = "" if directory.startswith(("./", "../")) else directory
+        self.selection = read_selection()
         self.outcomes = {}
         self.failure_messages = {}
         self.unloaded = set()
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, session, items):
-        """Add the canary tests, unless no test was selected, so that an empty run cannot pass."""
+        """Select tests. Add the canary tests unless none is left, so an empty run cannot pass."""
         yield
+        if self.selection is not None:
+            items[:] = [
+                item for item in items if is_selected(self.directory + item.nodeid, self.selection)
+            ]
         if items and os.environ.get("EXAM_PASSES"):
             first, last = collect_canaries(session)
             items[:] = first + items + last
+
+    def pytest_sessionfinish(self, session):
+        """Succeed if no selected test is here, because the command may go on to other sessions."""
+        if self.selection is not None and session.exitstatus == NO_TESTS_STATUS:
+            session.exitstatus = 0
 
     def pytest_runtest_logreport(self, report):
         """Record the outcome of each phase of a test, and report the worst one."""
@@ -107,13 +122,15 @@ class Reporter:
                 self.failure_messages.setdefault(report.nodeid, extract_failure_message(report))
         if report.when == "teardown":
             failure_message = self.failure_messages.pop(report.nodeid, "")
-            report_outcome(report.nodeid, self.outcomes.pop(report.nodeid), message=failure_message)
+            outcomes = self.outcomes.pop(report.nodeid)
+            report_outcome(self.directory + report.nodeid, outcomes, message=failure_message)
 
     def pytest_collectreport(self, report):
         """Report each file that fails to load once, although every xdist worker reports it."""
         if report.failed and report.nodeid not in self.unloaded:
             self.unloaded.add(report.nodeid)
-            report_outcome(report.nodeid, ["failed"], extract_last_error(str(report.longrepr)))
+            reason = extract_last_error(str(report.longrepr))
+            report_outcome(self.directory + report.nodeid, ["failed"], reason)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self, terminalreporter):
@@ -137,5 +154,5 @@ class WorkerReporter(Reporter):
 def pytest_configure(config):
     """Register the reporter, except in a pytest session that a test has started."""
     if os.environ.get("EXAM_REPORT") and not is_nested_run():
-        reporter = WorkerReporter() if hasattr(config, "workerinput") else Reporter()
+        reporter = WorkerReporter(config) if hasattr(config, "workerinput") else Reporter(config)
         config.pluginmanager.register(reporter, "waggle-reporter")

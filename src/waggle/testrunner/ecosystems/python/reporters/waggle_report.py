@@ -17,6 +17,20 @@ def mark_started():
         pass
 
 
+def read_selection():
+    """Return the prefixes of the names of the tests to run, or None if all tests run."""
+    if not os.environ.get("EXAM_ONLY"):
+        return None
+    with open(os.environ["EXAM_ONLY"], encoding="utf-8") as file:
+        return set(file.read().split("\n")[:-1])
+
+
+def is_selected(name, prefixes):
+    """Return whether `prefixes` select the test, or the file, called `name`."""
+    text = name.replace(os.environ["EXAM_ROOT"] + "/", "") + "::"
+    return any(text[:end] in prefixes for end in range(len(text) + 1))
+
+
 def report_outcome(test, outcomes, unloaded="", message=""):
     """Append a test's worst outcome, or the reason why a file failed to load, to the report.
 

@@ -2,9 +2,10 @@
 
 import os
 import re
+import sys
 import unittest
 
-from waggle_report import is_nested_run, mark_started, report_outcome
+from waggle_report import is_nested_run, is_selected, mark_started, read_selection, report_outcome
 
 _OUTCOME_BY_METHOD = {
     "addSuccess": "passed",
@@ -27,7 +28,14 @@ def patch_runner(runner):
         make_result = self._makeResult
         self._makeResult = lambda: instrument_result(make_result())
         os.environ["EXAM_INSIDE"] = "1"
+        selection = read_selection()
         try:
+            if selection is not None and isinstance(test, unittest.BaseTestSuite):
+                remove_unselected_tests(test, selection)
+                if not test.countTestCases():
+                    result = original(self, test)
+                    result.testsRun = 1  # otherwise unittest fails, and ends a longer command
+                    return result
             if test.countTestCases() and os.environ.get("EXAM_PASSES"):
                 passes, fails, fails_again = build_canaries()
                 test = unittest.TestSuite([passes, fails, test, fails_again])
@@ -36,6 +44,19 @@ def patch_runner(runner):
             del os.environ["EXAM_INSIDE"], self._makeResult
 
     runner.run = run
+
+
+def remove_unselected_tests(suite, selection):
+    """Remove tests from `suite` in place, because a subclass may run them in its own way."""
+    removed = set()
+    for test in suite:
+        if isinstance(test, unittest.BaseTestSuite):
+            remove_unselected_tests(test, selection)
+        elif type(test).__name__ != "_FailedTest":
+            file = getattr(sys.modules.get(type(test).__module__), "__file__", None) or ""
+            if not any(is_selected(name, selection) for name in (test.id(), os.path.abspath(file))):
+                removed.add(id(test))
+    suite._tests = [test for test in suite._tests if id(test) not in removed]  # noqa: SLF001 - it has no method for this
 
 
 def build_canaries():
@@ -84,7 +105,7 @@ class OutcomeTracker:
     def add_subtest_outcome(self, test, _part, error):
         """Record the outcome of a subtest."""
         if error is not None:
-            self.add_outcome(test, "failed")
+            self.add_outcome(test, "failed", extract_last_error([error]))
 
     def stop_test(self, test):
         """Report the outcome of `test`. If it has none, all its subtests passed."""
