@@ -281,7 +281,8 @@ class BubblewrapSandbox(Sandbox):
         if prepared is not None and self.supports_overlays:
             home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
             table.add_overlay(home, {self.home: "."}, remove_conflicts=True)
-        for name, path in host_tools.list_cache_dirs(self.home, self.environ).items():
+        caches = host_tools.list_cache_dirs(self.home, self.environ)
+        for name, path in () if self.policy.withholds_caches else caches.items():
             real = os.path.realpath(path)
             if host_tools.is_within(real, [self.repo_root]):
                 continue  # the run has its own copy

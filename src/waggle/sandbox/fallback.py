@@ -217,7 +217,7 @@ class CopyingSandbox(Sandbox):
         caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
         paths = [
             *host_tools.find_tool_paths(self.home, self.environ, ()),
-            *caches,
+            *(() if self.policy.withholds_caches else caches),
         ]
         return [path for path in paths if path.startswith(f"{self.home}/") and os.path.exists(path)]
 

@@ -36,6 +36,8 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     """Paths that stay hidden even if a parent is exposed, such as keys and other runs."""
     registry_credentials: bool = False
     """Whether package managers keep their credentials. Only the setup command gets them."""
+    withholds_caches: bool = False
+    """Whether programs start with empty package caches instead of the user's."""
     withholds_forge_tokens: bool = False
     """Whether tokens for a forge stay outside, even if a client or the user would pass them."""
     allowed_hosts: tuple[str, ...] | None = None

@@ -22,6 +22,7 @@ from waggle.sandbox import mounts, process, withheld
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import ALLOW_HINT
+from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner import runner
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runner import TestEnvironment
@@ -36,13 +37,34 @@ SETUP_ATTEMPTS = 2
 ERROR_LINES_MAX = 20
 ERROR_CHARS_MAX = 4000
 _ENTRY_NAME = re.compile(r"env-([0-9a-f]+)(?:\.json|-\w+)")
+_UNREACHABLE = Blocker(
+    message="a download could not reach its server",
+    next_step="Check this machine's network connection and registry settings, then try again.",
+)
+_MACHINE_SIGNS = {
+    r"\bEROFS\b|read-only ?file ?system": Blocker(
+        message="it tried to write to a path that is read-only in the sandbox",
+        next_step="To allow that, add --writable PATH with the path that the output names.",
+    ),
+    r"\bENOSPC\b|no space left on device": Blocker(
+        message="the disk is full", next_step="Free some disk space, then try again."
+    ),
+    r"\b(?:ENOTFOUND|EAI_AGAIN|ECONNRE\w+|ETIMEDOUT|E\w+UNREACH)\b|connection ?(?:refused|reset)"
+    r"|failure in name resolution|name or service not known|network is unreachable|no such host"
+    r"|could(?: not|n't) (?:resolve (?:host|proxy)|connect)|dns error|unknown ?host|i/o timeout"
+    r"|(?:connect(?:ion)?|read|operation) timed out|trouble with your network|bad gateway"
+    r"|service unavailable|gateway time-?out|too many requests": _UNREACHABLE,
+}
+"""What a failed setup prints, in any letter case, when the machine is the cause."""
 
 
 class SetupError(FailedError):
     """The setup command failed on a commit.
 
-    `log` is the path of its full output. `blocker` names what the sandbox withheld from it, if the
-    output points to something.
+    `log` is the path of its full output. `blocker` is set if the output points to the sandbox or
+    the machine. A candidate can print such text, so that is a reason not to fail it, but no reason
+    to stop. `is_machine_fault` is set if the target's setup fails here in the same way, which a
+    candidate cannot arrange.
     """
 
     def __init__(
@@ -62,13 +84,13 @@ class SetupError(FailedError):
         next_step = (
             f"Read its output in {log}, then fix the dependencies or pass another --setup CMD."
         )
-        self.blocker: Blocker | None = None
+        text = read_last_lines(log, runner.OUTPUT_LINES_MAX)
+        signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))
+        self.blocker = next(signs, None)
         if denied_hosts:
             cause = f"the network allow-list denied {', '.join(denied_hosts)}"
             self.blocker = Blocker(message=cause, next_step=f"To {ALLOW_HINT}.")
-        elif suspects := withheld.find_suspects(
-            sandbox, command, read_last_lines(log, runner.OUTPUT_LINES_MAX)
-        ):
+        elif self.blocker is None and (suspects := withheld.find_suspects(sandbox, command, text)):
             cause, remedy = withheld.format_withheld(suspects)
             self.blocker = Blocker(message=cause, next_step=remedy)
         if self.blocker is not None:
@@ -81,6 +103,7 @@ class SetupError(FailedError):
         )
         self.command = command
         self.log = log
+        self.is_machine_fault = False
 
 
 class _FinishedSetup(Struct, frozen=True, kw_only=True):
@@ -113,6 +136,8 @@ class EnvironmentCache:
     ) -> None:
         self.base_env = base_env
         self.setup_command = setup_command
+        self.target: str | None = None
+        """A commit that no candidate controls, on which a failed setup is tried for comparison."""
         self._directory = directory
         self._log_dir = log_dir
         self._notify = notify
@@ -166,15 +191,20 @@ class EnvironmentCache:
 
         With `among`, only those files are considered.
         """
-        uninstalled = self._planner.plan_setup(commit).uninstalled
-        paths = [path for path in uninstalled if among is None or path in among]
+        plan = self._planner.plan_setup(commit)
+        paths = [path for path in plan.uninstalled if among is None or path in among]
         if not paths:
             return ""
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+        needs = f"`{plan.missing_installer}` on PATH, or " if plan.missing_installer else ""
         return (
             f"The dependencies in {paths[0]}{more} changed and were not installed, so this task "
-            "needs a setup command: --setup CMD."
+            f"needs {needs}a setup command: --setup CMD."
         )
+
+    def is_installer_missing(self, commit: str) -> bool:
+        """Return whether this machine lacks the program that installs a changed dependency."""
+        return bool(self._planner.plan_setup(commit).missing_installer)
 
     async def remove_unused(self, keep: Iterable[str]) -> None:
         """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
@@ -224,22 +254,50 @@ class EnvironmentCache:
         """Run the setup, and retry once if it fails, because networks are unreliable."""
         for _ in range(SETUP_ATTEMPTS - 1):
             with contextlib.suppress(SetupError):  # the last attempt reports it
-                return await self._run_setup(plan, commit)
-        return await self._run_setup(plan, commit)
+                return self._record_setup(plan, await self._run_setup(plan, commit))
+        try:
+            return self._record_setup(plan, await self._run_setup(plan, commit))
+        except SetupError as error:
+            error.is_machine_fault = await self._does_target_fail_alike(plan, commit, error)
+            raise
 
-    async def _run_setup(self, plan: SetupPlan, commit: str) -> Worktree:
-        command = plan.command or ""
+    async def _does_target_fail_alike(
+        self, plan: SetupPlan, commit: str, error: SetupError
+    ) -> bool:
+        """Return whether the command that raised `error` on `commit` does so on the target too."""
+        if self.target is None or self.target == commit:
+            return self.target == commit and error.blocker is not None
+        target_plan = await asyncio.to_thread(self._planner.plan_setup, self.target)
+        if error.blocker is None and target_plan.command != plan.command:
+            return False  # that command may never have worked on the target
+        try:
+            # With what the user has downloaded, the target would not need the network.
+            tree = await self._run_setup(plan, self.target, is_cold=error.blocker == _UNREACHABLE)
+        except SetupError as target_error:
+            return target_error.blocker == error.blocker
+        await asyncio.to_thread(_remove_environment, os.path.dirname(tree.run_dir))
+        return False
+
+    async def _run_setup(self, plan: SetupPlan, commit: str, *, is_cold: bool = False) -> Worktree:
+        """Run the setup on `commit`. If `is_cold`, it gets none of the user's packages."""
+        command, hidden = plan.command or "", plan.withheld
         for dir_path in (self._directory, self._log_dir):
             os.makedirs(dir_path, exist_ok=True)
         log = os.path.join(self._log_dir, f"set-up-{commit[:12]}.log")
         directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._directory)
         sandbox = self.base_env.sandbox.with_registry_credentials()
+        if is_cold:
+            policy = msgspec.structs.replace(sandbox.policy, withholds_caches=True)
+            sandbox = sandbox.with_policy(policy)
+            paths = await asyncio.to_thread(mounts.list_provisionable_paths, sandbox.repository)
+            root = sandbox.repository.work_tree or ""
+            hidden += tuple(path for path in paths if is_package_environment(f"{root}/{path}"))
         env = msgspec.structs.replace(
             self.base_env, sandbox=sandbox, prepared=None, shared_checkout=None
         )
         self._notify(f"running {command}")
         tree = await runner.check_out_commit(
-            env, os.path.join(directory, "run"), commit, withheld=plan.withheld
+            env, os.path.join(directory, "run"), commit, withheld=hidden
         )
         with NetworkGateway() as gateway:
             process_end = await runner.run_setup_command(
@@ -255,9 +313,12 @@ class EnvironmentCache:
                 timed_out=process_end.timed_out,
                 denied_hosts=gateway.denied_hosts,
             )
-        record = _FinishedSetup(
-            directory=os.path.basename(directory), commit=commit, sandbox=self._sandbox
-        )
+        return tree
+
+    def _record_setup(self, plan: SetupPlan, tree: Worktree) -> Worktree:
+        """Make `tree` the environment of `plan`, and return it."""
+        directory = os.path.basename(os.path.dirname(tree.run_dir))
+        record = _FinishedSetup(directory=directory, commit=tree.base, sandbox=self._sandbox)
         write_cache_file(self._get_record_path(plan.key), msgspec.json.encode(record))
         return tree
 

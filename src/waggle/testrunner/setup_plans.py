@@ -9,9 +9,10 @@ import posixpath
 import re
 import shlex
 import shutil
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
@@ -43,6 +44,8 @@ class SetupPlan(Struct, frozen=True, kw_only=True):
     """The user's directories that the setup must not start from, since they may be stale."""
     uninstalled: tuple[str, ...] = ()
     """Files whose dependencies differ from the user's checkout, and that nothing installs."""
+    missing_installer: str = ""
+    """The program that would install one of them if it were on PATH."""
 
 
 class SetupPlanner:
@@ -77,37 +80,42 @@ class SetupPlanner:
 
     def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
         commands, withheld, uninstalled = set(), set(), []
+        missing_installer = ""
         changed = self._find_changed_dependency_files(files)
         listed = self._read_commit_dependencies(files).items() if self._always_install else ()
         for path in dict.fromkeys([*changed, *(path for path, needed in listed if needed.names)]):
-            choice = self._choose_install(path, files)
-            if choice is None:
-                uninstalled += [path] if path in changed else []
+            choices = list(self._iter_installs(path, files))
+            usable = [choice for choice in choices if self._is_on_path(choice[1].program)]
+            if not usable:
+                if path in changed:
+                    uninstalled.append(path)
+                    missing_installer = choices[0][1].program if choices else missing_installer
                 continue
-            directory, install = choice
+            directory, install = usable[0]
             command, marker = install.command, posixpath.join(directory, install.marker)
             if install.variant and re.search(f"(?m){install.variant[0]}", files.read_text(marker)):
                 command = install.variant[1]
             quoted_dir = shlex.quote(f"./{directory}")
             commands.add(f"(cd {quoted_dir} && {command})" if directory else command)
             withheld.update(_list_install_output_dirs(directory, install, files))
-        if not commands:
-            return SetupPlan(key=USER_ENVIRONMENT_KEY, uninstalled=tuple(uninstalled))
-        command = " && ".join(sorted(commands))
-        return _make_plan(command, files, find_setup_inputs(command, files), withheld, uninstalled)
+        plan = SetupPlan(key=USER_ENVIRONMENT_KEY)
+        if command := " && ".join(sorted(commands)):
+            plan = _make_plan(command, files, find_setup_inputs(command, files), withheld)
+        return replace(plan, uninstalled=tuple(uninstalled), missing_installer=missing_installer)
 
-    def _choose_install(self, path: str, files: CommitFiles) -> tuple[str, LockedInstall] | None:
-        """Return the locked install that covers a dependency file and can run on this machine."""
+    def _iter_installs(self, path: str, files: CommitFiles) -> Iterator[tuple[str, LockedInstall]]:
+        """Yield the locked installs that cover a dependency file, unless it is only data."""
         root = self._repository.work_tree or os.devnull
         for directory, install in find_locked_installs(path, files.entries.__contains__):
             is_in_use = install.output and os.path.isdir(
                 os.path.join(root, directory, install.output)
             )
             if _SAMPLE_PROJECT.search(f"{directory}/") and not is_in_use:
-                return None
-            if shutil.which(install.command.split()[0], path=self._search_path):
-                return directory, install
-        return None
+                return
+            yield directory, install
+
+    def _is_on_path(self, program: str) -> bool:
+        return shutil.which(program, path=self._search_path) is not None
 
     def _find_changed_dependency_files(self, files: CommitFiles) -> list[str]:
         """Return the files whose dependencies differ from the user's checkout, manifests first."""
@@ -211,11 +219,7 @@ def _read_external_scripts(command: str, root: str | None) -> dict[str, str]:
 
 
 def _make_plan(
-    command: str,
-    files: CommitFiles,
-    inputs: SetupInputs,
-    withheld: Iterable[str],
-    uninstalled: Iterable[str] = (),
+    command: str, files: CommitFiles, inputs: SetupInputs, withheld: Iterable[str]
 ) -> SetupPlan:
     hidden = tuple(sorted(withheld))
     paths = sorted(files.entries if inputs.whole_tree else inputs.paths)
@@ -223,4 +227,4 @@ def _make_plan(
     key = hashlib.sha256(
         ascii((command, hidden, content, inputs.external_scripts)).encode()
     ).hexdigest()[:20]
-    return SetupPlan(key=key, command=command, withheld=hidden, uninstalled=tuple(uninstalled))
+    return SetupPlan(key=key, command=command, withheld=hidden)

@@ -127,6 +127,11 @@ class LockedInstall(Struct, frozen=True, kw_only=True):
     variant: tuple[str, str] | None = None
     """A pattern, and the command to use if the marker file matches it."""
 
+    @property
+    def program(self) -> str:
+        """The installer, which must be on PATH."""
+        return self.command.split()[0]
+
 
 def _make_node_install(
     marker: str, command: str, variant: tuple[str, str] | None = None
