@@ -132,11 +132,16 @@ def list_moved_dirs(environ: Mapping[str, str]) -> dict[str, str]:
 def list_cache_dirs(home: str, environ: Mapping[str, str]) -> dict[str, str]:
     """Return the paths of the package caches, by the name of each one's overlay."""
     return {
-        name.replace("/", "-") + location.variable: location.path
+        get_overlay_name(name, location): location.path
         for name in CACHE_DIRS
         for location in list_locations(name, home, environ)
         if not is_too_broad_to_expose(location.path, home)
     }
+
+
+def get_overlay_name(name: str, location: Location) -> str:
+    """Return the name of the overlay for the cache `name` at `location`."""
+    return name.replace("/", "-") + location.variable
 
 
 def is_within(path: str, directories: Iterable[str]) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Literal
 
 import msgspec
@@ -330,6 +330,19 @@ def _list_untracked(git: Git, *extra_args: str) -> list[str]:
 def get_overlay_upper_dir(tree: Worktree, name: str) -> str:
     """Return the directory that holds a run's changes to the overlay `name`."""
     return os.path.join(tree.overlay_dir, name, "up")
+
+
+def iter_own_cache_dirs(
+    tree: Worktree, name: str, home: str, environ: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield the directories that may hold what a run wrote to the cache `name` in `home`."""
+    for location in host_tools.list_locations(name, home, environ):
+        yield get_overlay_upper_dir(tree, host_tools.get_overlay_name(name, location))
+        if host_tools.is_within(location.path, [home]):
+            yield tree.home + location.path.removeprefix(home)
+        elif moved_dir := host_tools.list_moved_dirs(environ).get(location.variable):
+            upper = get_overlay_upper_dir(tree, location.variable)
+            yield upper + location.path.removeprefix(os.path.normpath(moved_dir))
 
 
 def write_provisions(tree: Worktree, provisions: Provisions) -> None:

@@ -1,5 +1,6 @@
-"""What waggle knows about package managers. Pure: file contents are arguments.
+"""What waggle knows about package managers. Except in `compiled`, file contents are arguments.
 
+compiled     which compiled dependencies another test run can reuse
 formats      the packages that manifests and lock files list
 installers   commands that only install packages, and each ecosystem's locked install
 scripts      the shell commands behind `make TARGET` and `npm run SCRIPT`
