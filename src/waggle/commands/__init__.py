@@ -13,6 +13,8 @@
   forge_links      each task's issue and pull request
   allow_list       the network allow-list that applies to a command
   sandbox_options  the sandbox in which commands run programs
+  test_config      the test environment, from options, saved settings and .waggle.toml
+  task_tests       the test suite of one task
 
 Each subpackage holds the commands for one subject:
 

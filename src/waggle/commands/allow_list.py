@@ -35,19 +35,28 @@ def resolve_allowed_hosts(
     return policy.add_allowed_hosts(listed, added)
 
 
+def find_head_commit(context: Context) -> str:
+    """Return the user's last commit, or "" if there is none."""
+    return target.find_commit(Git(context.cwd_repository.git_dir), "HEAD")
+
+
+def read_checkout_file(context: Context) -> bytes:
+    """Return the content of `.waggle.toml` in the working tree, which is empty if it is missing."""
+    path = os.path.join(context.cwd_repository.work_tree or os.devnull, policy.POLICY_FILE)
+    if not os.path.isfile(path):
+        return b""
+    with open(path, "rb") as file:
+        return file.read()
+
+
 def _read_checkout_hosts(context: Context) -> tuple[str, ...] | None:
     """Return the allow-list of the user's checkout.
 
     An uncommitted file can turn the list on but cannot widen it, because `waggle apply` puts an
     agent's change there before anyone has reviewed it.
     """
-    repository = context.cwd_repository
-    head = target.find_commit(Git(repository.git_dir), "HEAD")
-    committed = policy.read_allowed_hosts(repository, head) if head else None
-    path, data = os.path.join(repository.work_tree or os.devnull, policy.POLICY_FILE), b""
-    if os.path.isfile(path):
-        with open(path, "rb") as file:
-            data = file.read()
+    head, data = find_head_commit(context), read_checkout_file(context)
+    committed = policy.read_allowed_hosts(context.cwd_repository, head) if head else None
     uncommitted = policy.parse_allowed_hosts(data)
     if committed is None:
         return uncommitted
@@ -62,11 +71,7 @@ def _read_checkout_hosts(context: Context) -> tuple[str, ...] | None:
 def is_forge_configured(context: Context, policy_commit: str | None) -> bool:
     """Return whether the checkout or `policy_commit` has a `[forge]` table, even an invalid one."""
     repository = context.cwd_repository
-    path = os.path.join(repository.work_tree or os.devnull, policy.POLICY_FILE)
-    texts = []
-    if os.path.isfile(path):
-        with open(path, "rb") as file:
-            texts.append(file.read())
+    texts = [read_checkout_file(context)]
     if policy_commit is not None:
         blob = f"{policy_commit}:{policy.POLICY_FILE}"
         texts.append(Git(repository.git_dir).run("cat-file", "blob", blob, ok_statuses=(0, 128)))
@@ -81,7 +86,7 @@ def announce_allow_list(context: Context, sandbox: Sandbox) -> None:
 
 
 def save_race_hosts(context: Context, task: Task, added: Sequence[str]) -> None:
-    """Keep a race's `--network` values for later commands that run its candidates' setup."""
+    """Keep a race's `--network` values in the file in which earlier versions look for them."""
     if added:
         path = context.space.get_run_path(task.id, _RACE_HOSTS_FILE)
         write_private_file(path, msgspec.json.encode(added).decode())
@@ -93,10 +98,12 @@ def load_race_hosts(context: Context, task: Task) -> tuple[str, ...]:
     return read_cache_file(path, tuple[str, ...]) or ()
 
 
-def changes_allow_list(context: Context, base: str, commit: str) -> bool:
-    """Return whether `commit` changes the allow-list of `base`, or makes it unreadable."""
+def describe_settings_change(context: Context, base: str, commit: str) -> str:
+    """Name the settings of later races that `commit` changes, or return "" if it changes none."""
     try:
-        before, after = (policy.read_allowed_hosts(context.repository, c) for c in (base, commit))
+        before, after = (policy.read_policy(context.repository, c).policy for c in (base, commit))
     except WaggleError:  # a person must look at an invalid file too
-        return True
-    return before != after
+        return f"{policy.POLICY_FILE}, which is invalid before or after it"
+    if before.network != after.network:
+        return "the network allow-list"
+    return policy.describe_test_settings_change(before, after)

@@ -16,7 +16,7 @@ def rebuild_queue_snapshot(context: Context) -> Snapshot:
     """Rebuild the branches on the most recently used target, without running agents or tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.merge.tree_merge import MergeCache
-    from waggle.workqueue import policy, snapshot, target
+    from waggle.workqueue import policy, saved_settings, snapshot, target
 
     repository = context.repository
     settings = target.load_settings(repository.store_dir) or target.WorkSettings()
@@ -24,14 +24,10 @@ def rebuild_queue_snapshot(context: Context) -> Snapshot:
     onto = target.fetch_target_branch(
         repository, last_snapshot.onto if last_snapshot else settings.onto, context.environ
     )
-    required = tuple(
-        map(context.make_command_portable, policy.read_policy(repository, onto.commit).policy.tests)
-    )
-    tests = settings.tests
-    if not {*required} <= {*tests}:
-        tests = tuple(dict.fromkeys([*required, *tests]))
+    required = policy.read_policy(repository, onto.commit).policy
+    settings = saved_settings.add_requirements(settings, required, context.make_command_portable)
     return snapshot.take_snapshot(
-        context.space, MergeCache(repository), onto.name, tests, context.environ
+        context.space, MergeCache(repository), onto.name, settings.branch_tests, context.environ
     )
 
 

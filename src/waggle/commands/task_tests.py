@@ -2,13 +2,32 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 
-from waggle.commands import sandbox_options
+from msgspec.structs import replace
+
 from waggle.commands.context import Context
+from waggle.commands.landing.suites import load_queue_settings
+from waggle.commands.test_config import (
+    build_environment,
+    resolve_test_config,
+    reuse_saved_options,
+)
+from waggle.state.runs import list_worker_runs
 from waggle.state.tasks import Task
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
+from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.utils.files import read_cache_file
+from waggle.workqueue.test_config import TestOptions
+
+RACE_REQUEST_FILE = "asked.json"
+
+
+class _RaceOptions(TestOptions, frozen=True, kw_only=True):
+    """The part of a race's saved request that concerns its tests."""
+
+    exam_files: str | None = None
 
 
 def build_task_suite(
@@ -21,15 +40,38 @@ def build_task_suite(
     results: Sequence[str] = (),
     timeout_s: float | None = None,
 ) -> SuiteRunner:
-    """Return the tests of `task`, which check out trees below `directory`.
+    """Return the tests of `task` as its race or the queue runs them, with trees below `directory`.
 
-    The keyword arguments are command-line options, which override the task's settings.
+    The keyword arguments are command-line options, which override the task's settings. Without
+    `tests`, there are no commands if the task has its own and comes from another device.
     """
-    environments = sandbox_options.build_environment_cache(context, task, directory, setup)
-    settings = TestSettings(
-        commands=tuple(tests) or task.body.tests,
-        setup=environments.setup_command,
-        timeout_s=timeout_s or task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
-        report_globs=tuple(results) or task.body.results,
+    body, is_local = task.body, context.is_task_from_this_device(task)
+    race = read_cache_file(context.space.get_run_path(task.id, RACE_REQUEST_FILE), _RaceOptions)
+    saved: TestOptions
+    if race is None and any(
+        run.task == task.id for run in list_worker_runs(context.space.refresh_view())
+    ):
+        saved, policy_commit = load_queue_settings(context)
+    else:
+        saved = replace(race or TestOptions(), setup=body.setup if is_local else None)
+        policy_commit = None
+    options = replace(
+        reuse_saved_options(context, saved),
+        tests=tuple(tests or dict.fromkeys((*saved.tests, *(body.tests if is_local else ())))),
+        setup=setup or saved.setup,
+        results=tuple(results) or body.results,
+        timeout=timeout_s or saved.timeout or body.timeout_s,
+    )
+    config = resolve_test_config(context, options, policy_commit)
+    settings = config.settings
+    if body.tests and not is_local and not tests:  # Other commands are no substitute for its own.
+        settings = replace(settings, commands=())
+    hidden = (os.path.realpath(race.exam_files),) if race and race.exam_files else ()
+    environments = EnvironmentCache(
+        build_environment(context, config, task=task.id, hidden=hidden),
+        settings.setup,
+        directory,
+        context.space.get_run_path(task.id),
+        lambda message: context.emit("checking", message, task.id),
     )
     return SuiteRunner(context.space, environments, settings, directory)

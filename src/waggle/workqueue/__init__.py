@@ -1,6 +1,8 @@
 """The task queue: many tasks on many devices, merged into one tested integration branch.
 
 worker               takes tasks, runs attempts and lands their candidates
+running_attempts     the slots, claims and errors of a worker's attempts
+background           jobs whose exceptions must not be lost
 worker_setup         a worker's options and dependencies
 start_conditions     whether a worker may start agents, and on which tasks
 claim_order          which worker gets a task that several have claimed
@@ -34,12 +36,15 @@ invited_review       which candidates of invited workers need a review
 merge_order          which candidate is merged next
 blame                test failures that keep a candidate off the branch
 gate                 keeps the branch tested
+bisection            which tree of the branch to test next
+failure_output       what failing tests printed, for the next agent
 tree_claims          lets only one device test each of its trees
 branch_tests         runs the branch's tests
 target               finds, fetches and moves the target branch
 remote_branches      notices that the remote has renamed or deleted it
 push_errors          what to do when the remote refuses what should land
 refs                 the local branches waggle/next and waggle/review
+test_config          the test environment as one value, and its options
 saved_settings       the test settings for commands that run without a worker
 policy               the project's settings in .waggle.toml
 forge_settings       its [forge] table

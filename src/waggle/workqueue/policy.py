@@ -47,6 +47,11 @@ HOSTS_MAX = 256
 PORTS_MAX = 64
 SECONDS_MAX = 10_000_000
 """The longest allowed timeout: about four months."""
+TEST_SETTINGS = (
+    "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
+    "placeholder_tests",
+)  # fmt: skip
+"""The settings that a race uses too, besides `network`."""
 Dollars = Annotated[float, Meta(ge=0)]
 Port = Annotated[int, Meta(ge=1, le=65535)]
 Seconds = Annotated[float, Meta(gt=0, le=SECONDS_MAX)]
@@ -320,7 +325,7 @@ def tighten_policy(
     return msgspec.structs.replace(
         policy,
         tests=tuple(dict.fromkeys([*policy.tests, *tests])),
-        setup=" && ".join(dict.fromkeys(filter(None, [policy.setup, setup]))) or None,
+        setup=join_setup_commands(policy.setup, setup),
         review=tuple(dict.fromkeys([*policy.review, *review])),
         agents=tuple(agents) or policy.agents,
         budget=Budget(
@@ -329,6 +334,11 @@ def tighten_policy(
         ),
         network=add_allowed_hosts(policy.network, network),
     )
+
+
+def join_setup_commands(required: str | None, added: str | None) -> str | None:
+    """Return one command that runs the project's setup and then the user's."""
+    return " && ".join(dict.fromkeys(filter(None, [required, added]))) or None
 
 
 def add_allowed_hosts(
@@ -367,6 +377,12 @@ def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
         for name in new | old
         if new.get(name) != old.get(name)
     )
+
+
+def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
+    """Name the `TEST_SETTINGS` that differ between two policies, or return "" if none does."""
+    names = [f"`{name}`" for name in TEST_SETTINGS if getattr(before, name) != getattr(after, name)]
+    return f"{', '.join(names)} in {POLICY_FILE}" if names else ""
 
 
 def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:

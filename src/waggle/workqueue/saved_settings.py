@@ -9,28 +9,39 @@ from msgspec.structs import replace
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import LocalSpace
+from waggle.testrunner.settings import TestSettings
 from waggle.workqueue import policy, target
 from waggle.workqueue.policy import WorkPolicy
 from waggle.workqueue.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.target import WorkSettings
 
 
-def load_or_derive_settings(
-    repository: Repository,
-    environ: Mapping[str, str],
-    resolve_tests: Callable[[WorkPolicy], tuple[str, ...]],
+def save_resolved_settings(
+    repository: Repository, options: WorkSettings, resolved: TestSettings
 ) -> WorkSettings:
-    """Return the settings of the last local worker, or derive and save the project's defaults.
-
-    `resolve_tests` returns the test commands to run under the target's policy.
-    """
-    settings = target.load_settings(repository.store_dir)
-    if settings is None:
-        onto = target.fetch_target_branch(repository, "", environ)
-        work_policy = policy.read_policy(repository, onto.commit).policy
-        settings = WorkSettings(tests=resolve_tests(work_policy), setup=work_policy.setup)
-        target.save_settings(repository.store_dir, settings)
+    """Save and return `options` together with the commands that they were resolved to."""
+    settings = replace(
+        options, tests=resolved.commands, slow_tests=resolved.slow_commands, setup=resolved.setup
+    )
+    target.save_settings(repository.store_dir, settings)
     return settings
+
+
+def add_requirements(
+    settings: WorkSettings, work_policy: WorkPolicy, make_portable: Callable[[str], str]
+) -> WorkSettings:
+    """Return `settings` with the commands that `work_policy` has gained since they were saved.
+
+    `make_portable` rewrites a test command so that any device can run it.
+    """
+    tests, required = settings.tests, tuple(map(make_portable, work_policy.tests))
+    if not {*required} <= {*tests}:  # otherwise keep their order, on which recorded results depend
+        tests = tuple(dict.fromkeys([*required, *tests]))
+    setup = settings.setup or work_policy.setup
+    if settings.added_setup is not None:
+        setup = policy.join_setup_commands(work_policy.setup, settings.added_setup)
+    slow_tests = tuple(map(make_portable, work_policy.slow_tests))
+    return replace(settings, tests=tests, slow_tests=slow_tests, setup=setup)
 
 
 def take_snapshot_with_required_tests(
@@ -47,13 +58,11 @@ def take_snapshot_with_required_tests(
     saved target branch, and `make_portable` rewrites a test command so that any device can run it.
     """
     merge_cache, onto = MergeCache(repository), onto or settings.onto
-    snapshot = take_snapshot(space, merge_cache, onto, settings.tests, environ)
+    snapshot = take_snapshot(space, merge_cache, onto, settings.branch_tests, environ)
     work_policy = policy.read_policy(repository, snapshot.target.commit).policy
-    required_tests = tuple(map(make_portable, work_policy.tests))
-    if {*required_tests} <= {*settings.tests}:
-        return snapshot
-    tests = tuple(dict.fromkeys([*required_tests, *settings.tests]))
     settings = target.load_settings(repository.store_dir) or settings  # a rename changes `onto`
-    setup = settings.setup or work_policy.setup
-    target.save_settings(repository.store_dir, replace(settings, tests=tests, setup=setup))
-    return take_snapshot(space, merge_cache, onto, tests, environ)
+    current = add_requirements(settings, work_policy, make_portable)
+    if current == settings:
+        return snapshot
+    target.save_settings(repository.store_dir, current)
+    return take_snapshot(space, merge_cache, onto, current.branch_tests, environ)

@@ -20,20 +20,28 @@ from waggle.workqueue import push_errors, remote_branches
 from waggle.workqueue.branch import parse_landed_candidates
 from waggle.workqueue.commit_message import CANDIDATE_TRAILER
 from waggle.workqueue.model import QueueState
+from waggle.workqueue.test_config import TestOptions
 from waggle.worktree import lfs
 from waggle.worktree.commits import open_common_git
 
 _SETTINGS_FILE = "work.json"
 
 
-class WorkSettings(Struct, frozen=True, kw_only=True):
-    """The settings of this device's last worker, which `next`, `land` and `sync` also use."""
+class WorkSettings(TestOptions, frozen=True, kw_only=True):
+    """The settings of this device's last worker, which later commands on the queue also use.
+
+    `tests`, `slow_tests` and `setup` include what the target required at the time.
+    """
 
     onto: str = ""
-    tests: tuple[str, ...] = ()
-    setup: str | None = None
-    network: tuple[str, ...] = ()
-    """The values of `--network`, which also apply to the setup command."""
+    slow_tests: tuple[str, ...] = ()
+    added_setup: str | None = None
+    """The value of `--setup` or "". None if an earlier version saved the settings."""
+
+    @property
+    def branch_tests(self) -> tuple[str, ...]:
+        """All commands that the integration branch must pass."""
+        return tuple(dict.fromkeys((*self.tests, *self.slow_tests)))
 
 
 def load_settings(store_dir: str) -> WorkSettings | None:

@@ -8,7 +8,7 @@ from datetime import time
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
+from waggle.agents.attempt import RaceOptions
 from waggle.agents.client_sandbox import create_login_manager
 from waggle.agents.events import Event
 from waggle.agents.run_planning import anchor_command_paths
@@ -20,14 +20,14 @@ from waggle.sandbox.network.gateway import (
 )
 from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.utils.local_time import find_last_time
-from waggle.workqueue import policy, target
+from waggle.workqueue import policy, saved_settings
 from waggle.workqueue.attempts import AttemptContext, ClosableBrokers
 from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.delivery import DeliveryContext, ReviewPolicy
 from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.test_config import TestConfig, TestOptions
 from waggle.workqueue.worker_setup import WorkerConfig, WorkerOptions
 
 
@@ -35,8 +35,8 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     """The part of a worker's configuration that does not change with the target's policy."""
 
     name: str
-    onto: str
-    """The name of the target branch."""
+    settings: WorkSettings
+    """The name of the target branch, and the user's options for the test environment."""
     directory: str
     """The directory for the worker's checkouts."""
     cwd: str
@@ -49,8 +49,6 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     until_ms: int | None
     max_tasks: int | None
     land: bool
-    timeout_s: float | None
-    """The limit for each agent and test run, or None for their defaults."""
     silence_s: float
     """How long a client may go without a response from its model."""
     reviewer: str | None
@@ -58,8 +56,6 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     agents_review: bool
     """Whether the worker's own agents may review what the tests cannot decide."""
     session: str | None
-    network: tuple[str, ...] = ()
-    """The hosts that the user adds to the allow-list of the target."""
 
 
 class WorkerFactory:
@@ -72,7 +68,7 @@ class WorkerFactory:
         arguments: WorkerArguments,
         *,
         resolve_policy: Callable[[LoadedPolicy], WorkPolicy],
-        resolve_tests: Callable[[WorkPolicy], tuple[str, ...]],
+        resolve_tests: Callable[[TestOptions, str], TestConfig],
         open_brokers: Callable[[str], ClosableBrokers],
         listen: Callable[[Event], None],
         now_ms: Callable[[], int],
@@ -80,12 +76,13 @@ class WorkerFactory:
         """Store the dependencies.
 
         `resolve_policy` combines the target's policy with the user's options, and `resolve_tests`
-        returns the test commands to run under the combined policy.
+        returns the test environment for the combined options and a commit of the target.
         """
         self.by = Agent(name=arguments.name)
         self.logins = create_login_manager(test_env)
         self._space = space
-        self._test_env = test_env
+        self.test_env = test_env
+        """The environment of the latest configuration."""
         self._repository = test_env.repository
         self._arguments = arguments
         self._resolve_policy = resolve_policy
@@ -112,7 +109,7 @@ class WorkerFactory:
         if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
             message = f"{policy.POLICY_FILE} has changed: {changes}"
             self._listen(Event(event="policy", task="", message=message))
-        sandbox = self._test_env.with_allowed_hosts(effective_policy.network).sandbox
+        sandbox = self.test_env.with_allowed_hosts(effective_policy.network).sandbox
         if self._effective_policy.network is None and (
             gaps := describe_partial_enforcement(sandbox)
         ):
@@ -124,36 +121,19 @@ class WorkerFactory:
     ) -> WorkerConfig:
         """Build the configuration that the worker uses from now on, and save its test settings."""
         arguments = self._arguments
-        test_env = self._test_env.with_allowed_hosts(effective_policy.network)
-        sandbox = test_env.sandbox
-        ports = tuple(dict.fromkeys((*sandbox.policy.ports, *effective_policy.ports)))
-        sandbox = sandbox.with_policy(replace(sandbox.policy, ports=ports))
-        test_env = replace(test_env, sandbox=sandbox)
-        require_enforceable_allow_list(test_env.sandbox)
-        commands = self._resolve_tests(effective_policy)
-        settings = WorkSettings(
-            onto=arguments.onto,
-            tests=commands,
-            setup=effective_policy.setup,
-            network=arguments.network,
+        requested = replace(
+            arguments.settings, tests=effective_policy.tests, setup=effective_policy.setup
         )
-        target.save_settings(self._repository.store_dir, settings)
+        config = self._resolve_tests(requested, target_commit)
+        sandbox = self.test_env.sandbox
+        access = replace(sandbox.policy, ports=config.ports, allowed_hosts=effective_policy.network)
+        test_env = replace(self.test_env, sandbox=sandbox.with_policy(access))
+        require_enforceable_allow_list(test_env.sandbox)
+        saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         tests = build_queue_tests(
             self._space,
             test_env,
-            TestSettings(
-                commands=commands,
-                setup=settings.setup,
-                slow_commands=effective_policy.slow_tests,
-                timeout_s=arguments.timeout_s
-                or effective_policy.test_timeout
-                or DEFAULT_TEST_TIMEOUT_S,
-                excuses=Excuses(
-                    known_failures=effective_policy.known_failures,
-                    is_automatic=not self._space.is_enrolled,
-                ),
-                allows_placeholder_tests=effective_policy.placeholder_tests,
-            ),
+            config.settings,
             arguments.directory,
             lambda message: self._listen(Event(event="set_up", task="", message=message)),
         )
@@ -161,8 +141,8 @@ class WorkerFactory:
             agents=tuple(
                 self._anchor_paths(agent, target_commit) for agent in effective_policy.agents
             ),
-            onto=arguments.onto,
-            tests=commands,
+            onto=arguments.settings.onto,
+            tests=config.settings.commands,
             jobs=arguments.jobs or len(effective_policy.agents),
             race=arguments.race,
             joins=arguments.joins,
@@ -179,7 +159,8 @@ class WorkerFactory:
             pool=options.agents if arguments.agents_review else (),
             explain_operator_review=effective_policy.explain_required_review,
         )
-        attempts = self._build_attempt_context(options.jobs, tests, reviews, effective_policy)
+        attempts = self._build_attempt_context(options.jobs, tests, reviews, config)
+        self.test_env = test_env
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
 
@@ -187,7 +168,7 @@ class WorkerFactory:
         return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)
 
     def _build_attempt_context(
-        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy, work_policy: WorkPolicy
+        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy, config: TestConfig
     ) -> AttemptContext:
         arguments = self._arguments
         return AttemptContext(
@@ -199,7 +180,7 @@ class WorkerFactory:
             options=RaceOptions(
                 directory=arguments.directory,
                 jobs=jobs,
-                timeout_s=arguments.timeout_s or work_policy.agent_timeout or AGENT_TIMEOUT_S,
+                timeout_s=config.agent_timeout_s,
                 silence_s=arguments.silence_s,
                 session=arguments.session,
             ),

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from waggle.commands.context import Context
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced, RoundOptions
 from waggle.errors import WaggleError
-from waggle.testrunner.runner import TestEnvironment
-from waggle.workqueue.policy import WorkPolicy
 from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.worker_factory import WorkerFactory
 from waggle.workqueue.worker_setup import WorkerOptions
 
 LEASE_WAIT_S = 10.0
@@ -22,17 +19,10 @@ UNCONFIGURED_INTERVAL_S = 3600.0
 class ForgePoller:
     """The worker's companion. It reports a lasting problem or note once, not in every round."""
 
-    def __init__(
-        self,
-        context: Context,
-        test_env: TestEnvironment,
-        get_policy: Callable[[], WorkPolicy],
-        worker_name: str,
-    ) -> None:
-        """Store the dependencies. `get_policy` returns the worker's current policy."""
+    def __init__(self, context: Context, factory: WorkerFactory, worker_name: str) -> None:
+        """Store the dependencies. `factory` has the worker's current policy and environment."""
         self._context = context
-        self._test_env = test_env
-        self._get_policy = get_policy
+        self._factory = factory
         self._name = f"{worker_name}-forge"
         self._result: ForgeSynced | None = None
         self._notes: tuple[str, ...] = ()
@@ -44,7 +34,7 @@ class ForgePoller:
 
     def run_round(self, options: WorkerOptions) -> None:
         """Reconcile with the forge that the target's policy names now, if there is one."""
-        policy = self._get_policy()
+        policy = self._factory.get_policy()
         if policy.forge is None:
             self.interval_s, self.problems, self._result = UNCONFIGURED_INTERVAL_S, (), None
             return
@@ -53,7 +43,7 @@ class ForgePoller:
             forge=policy.forge,
             work=WorkSettings(onto=options.onto, tests=options.tests, setup=policy.setup),
             name=self._name,
-            build_test_env=lambda: self._test_env.with_allowed_hosts(policy.network),
+            build_test_env=lambda: self._factory.test_env,
             wait_s=LEASE_WAIT_S,
         )
         self._result = self._reconcile(round_options)

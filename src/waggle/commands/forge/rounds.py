@@ -85,7 +85,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             driver,
             options.forge,
             context.environ,
-            tests=options.work.tests,
+            tests=options.work.branch_tests,
             onto=options.work.onto,
             dry_run=options.dry_run,
             wait_s=options.wait_s,

@@ -8,15 +8,14 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.commands import forge_config, sandbox_options
+from waggle.commands import forge_config
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store, has_store
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeSynced, RoundOptions
-from waggle.commands.landing.land import load_or_create_work_settings
+from waggle.commands.landing.suites import build_hook_sandbox, load_or_create_work_settings
 from waggle.commands.operation import operation, opt
 from waggle.errors import EXIT_PARTIAL, WaggleError
-from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.forge_settings import ForgeSettings
 
@@ -78,7 +77,7 @@ def forge_sync(
         forge=settings,
         work=work,
         name="forge",
-        build_test_env=partial(_build_hook_sandbox, context, work.network, config.target.commit),
+        build_test_env=partial(build_hook_sandbox, context, work, config.target.commit),
         wait_s=LEASE_WAIT_S,
         dry_run=dry_run,
     )
@@ -106,11 +105,6 @@ def _select_settings(config: forge_config.ForgeConfig, *, dry_run: bool) -> Forg
         f"nothing was synced: .waggle.toml on {config.target_label} has no [forge] table",
         "Run `waggle forge init`.",
     )
-
-
-def _build_hook_sandbox(context: Context, network: tuple[str, ...], commit: str) -> TestEnvironment:
-    options = sandbox_options.SandboxOptions(network=network, policy_commit=commit)
-    return sandbox_options.build_test_environment(context, options)
 
 
 def _raise_if_nothing_happened(result: ForgeSynced) -> None:

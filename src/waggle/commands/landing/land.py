@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Annotated
@@ -10,11 +9,14 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
-from waggle.commands import allow_list, sandbox_options
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import sync_and_get_next_delay
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
-from waggle.commands.landing.suites import build_tests_and_run_baseline, resolve_test_commands
+from waggle.commands.landing.suites import (
+    build_tests_and_run_baseline,
+    load_or_create_work_settings,
+    open_hook_environments,
+)
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
@@ -27,7 +29,6 @@ from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.state.tasks import Task
-from waggle.testrunner.environments import EnvironmentCache
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue import landing_plan, saved_settings, status_cache
@@ -42,13 +43,6 @@ from waggle.workqueue.pull_request_text import build_pull_request_text, summariz
 from waggle.workqueue.snapshot import Snapshot
 from waggle.workqueue.target import Target, WorkSettings, describe_rename
 from waggle.worktree import commits
-
-
-def load_or_create_work_settings(context: Context) -> WorkSettings:
-    """Return the settings of the last local worker, or derive and save the project's defaults."""
-    return saved_settings.load_or_derive_settings(
-        context.repository, context.environ, partial(resolve_test_commands, context)
-    )
 
 
 def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
@@ -275,28 +269,10 @@ def _run_and_record_tests(
     return check
 
 
-def _open_hook_environments(
-    context: Context, work_settings: WorkSettings, target_commit: str
-) -> tuple[EnvironmentCache, str]:
-    """Return the environments for commit hooks, and the directory in which these run."""
-    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
-    options = sandbox_options.SandboxOptions(
-        network=work_settings.network, policy_commit=target_commit, runs_queue_branch=True
-    )
-    environments = EnvironmentCache(
-        sandbox_options.build_test_environment(context, options),
-        work_settings.setup,
-        directory,
-        context.space.get_run_path("land"),
-        lambda message: context.emit("testing", message),
-    )
-    return environments, directory
-
-
 def _land_commits_on_target(
     context: Context, onto: Target, tip: str, work_settings: WorkSettings, *, run_hooks: bool = True
 ) -> str:
-    environments, directory = _open_hook_environments(context, work_settings, onto.commit)
+    environments, directory = open_hook_environments(context, work_settings, onto.commit)
     return context.run_async(
         land_commits(
             environments.base_env,
@@ -310,7 +286,9 @@ def _land_commits_on_target(
     )
 
 
-def land_race_candidate(context: Context, task: Task, candidate_id: str) -> Landed:
+def land_race_candidate(
+    context: Context, task: Task, candidate_id: str, work_settings: WorkSettings
+) -> Landed:
     """Land a race's candidate on the user's current branch, retesting it if that has moved."""
     if is_forge_task(context.space.refresh_view(), task.id):
         raise WaggleError(
@@ -328,11 +306,6 @@ def land_race_candidate(context: Context, task: Task, candidate_id: str) -> Land
             "nothing landed: HEAD is not on a branch",
             "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
-    work_settings = WorkSettings(
-        tests=task.body.tests,
-        setup=task.body.setup,
-        network=allow_list.load_race_hosts(context, task),
-    )
     before = commits.resolve_head_commit(repository)
     tip = landing_plan.merge_race_candidate(
         context.space,
@@ -372,7 +345,7 @@ def _push_branch(context: Context, name: str, candidate: str | None, *, run_hook
     branch = require_overwritable_branch(
         repository, snapshot.target, name, planned.commit, context.environ
     )
-    environments, directory = _open_hook_environments(
+    environments, directory = open_hook_environments(
         context, load_or_create_work_settings(context), snapshot.target.commit
     )
     commit = context.run_async(

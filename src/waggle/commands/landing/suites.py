@@ -1,34 +1,54 @@
-"""Build the queue's test suite for the commands that run it: `work`, `remark` and `land`."""
+"""Build the queue's test environment for the commands that use it while no worker runs."""
 
 from __future__ import annotations
 
 import os
 from functools import partial
 
-from waggle.commands import sandbox_options
 from waggle.commands.context import Context
-from waggle.commands.test_detection import detect_test_commands
+from waggle.commands.test_config import (
+    build_environment,
+    resolve_test_config,
+    reuse_saved_options,
+)
 from waggle.space import Draft
+from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
+from waggle.workqueue import policy, saved_settings, target
 from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.policy import WorkPolicy
 from waggle.workqueue.target import WorkSettings
 
 
-def resolve_test_commands(context: Context, work_policy: WorkPolicy) -> tuple[str, ...]:
-    """Return the policy's test commands in portable form, or else detect the project's own."""
-    commands = tuple(map(context.make_command_portable, work_policy.tests))
-    return commands or detect_test_commands(context, setup=work_policy.setup)
+def load_or_create_work_settings(context: Context) -> WorkSettings:
+    """Return the settings of the last local worker, or derive and save the project's defaults."""
+    repository = context.repository
+    settings = target.load_settings(repository.store_dir)
+    if settings is None:
+        commit = target.fetch_target_branch(repository, "", context.environ).commit
+        resolved = resolve_test_config(context, WorkSettings(), commit, detect_in="").settings
+        settings = saved_settings.save_resolved_settings(
+            repository, WorkSettings(added_setup=""), resolved
+        )
+    return settings
+
+
+def load_queue_settings(context: Context) -> tuple[WorkSettings, str]:
+    """Return the queue's settings with what the target requires now, and the target's commit."""
+    settings = load_or_create_work_settings(context)
+    commit = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
+    required = policy.read_policy(context.repository, commit).policy
+    return saved_settings.add_requirements(
+        settings, required, context.make_command_portable
+    ), commit
 
 
 def build_tests(
-    context: Context, test_env: TestEnvironment, settings: WorkSettings, directory: str
+    context: Context, test_env: TestEnvironment, settings: TestSettings, directory: str
 ) -> QueueTests:
     """Return the tests that `settings` names, which check out trees below `directory`."""
     on_setup = partial(context.emit, "set_up")
-    test_settings = TestSettings(commands=settings.tests, setup=settings.setup)
-    return build_queue_tests(context.space, test_env, test_settings, directory, on_setup)
+    return build_queue_tests(context.space, test_env, settings, directory, on_setup)
 
 
 async def build_tests_and_run_baseline(
@@ -40,14 +60,32 @@ async def build_tests_and_run_baseline(
     cannot run on this machine.
     """
     directory = os.path.join(context.worktrees_dir, context.space.replica[:12], name)
-    options = sandbox_options.SandboxOptions(
-        network=settings.network, policy_commit=target_commit, runs_queue_branch=True
-    )
-    tests = build_tests(
-        context,
-        sandbox_options.build_test_environment(context, options),
-        settings,
-        directory,
-    )
+    config = resolve_test_config(context, reuse_saved_options(context, settings), target_commit)
+    test_env = build_environment(context, config, runs_queue_branch=True)
+    tests = build_tests(context, test_env, config.settings, directory)
     context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests
+
+
+def build_hook_sandbox(
+    context: Context, settings: WorkSettings, target_commit: str
+) -> TestEnvironment:
+    """Return the sandbox in which commit hooks run on changes for `target_commit`."""
+    options = reuse_saved_options(context, settings, requires_variables=False)
+    config = resolve_test_config(context, options, target_commit)
+    return build_environment(context, config, runs_queue_branch=True)
+
+
+def open_hook_environments(
+    context: Context, settings: WorkSettings, target_commit: str
+) -> tuple[EnvironmentCache, str]:
+    """Return the environments for the commit hooks of a landing, and the directory they run in."""
+    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
+    environments = EnvironmentCache(
+        build_hook_sandbox(context, settings, target_commit),
+        settings.setup,
+        directory,
+        context.space.get_run_path("land"),
+        lambda message: context.emit("testing", message),
+    )
+    return environments, directory

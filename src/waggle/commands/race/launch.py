@@ -8,12 +8,12 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Collection
-from typing import TypeAlias
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import orchestration
-from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
+from waggle.agents.attempt import RaceOptions
 from waggle.agents.event_log import wrap_with_event_log
 from waggle.agents.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.race import Race
@@ -22,52 +22,54 @@ from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.request import RaceRequest, merge_saved_request
-from waggle.commands.sandbox_options import SandboxOptions, build_test_environment
+from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
 from waggle.sandbox.backend import describe_isolation
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, TestSettings
-
-RaceEnvironments: TypeAlias = tuple[TestEnvironment, HiddenTests | None]
-"""The environment for agents and tests, and the hidden tests, if any."""
+from waggle.workqueue.test_config import TestConfig, TestOptions
 
 
-def build_race_environments(
-    context: Context, request: RaceRequest, task: str | None, policy_commit: str | None = None
-) -> RaceEnvironments:
-    """Return the environment for agents and tests, and the hidden tests, if any.
+class RaceEnvironment(Struct, frozen=True, kw_only=True):
+    """Where and how a race's agents and tests run."""
+
+    config: TestConfig
+    test_env: TestEnvironment
+    hidden_tests: HiddenTests | None = None
+
+
+def resolve_race_config(context: Context, request: RaceRequest) -> TestConfig:
+    """Return the test environment for `request`. The race's task has the commands."""
+    options = collect_test_options(context, request, TestOptions)
+    return resolve_test_config(context, replace(options, setup=None))
+
+
+def build_race_environment(
+    context: Context, config: TestConfig, request: RaceRequest, task: str | None
+) -> RaceEnvironment:
+    """Return the sandboxes for `config` and the hidden tests in `request`.
 
     `task` is None if it does not exist yet.
-    `policy_commit` has the network allow-list, if the user's last commit does not apply.
     """
-    options = SandboxOptions(
-        writable=request.writable,
-        readable=request.readable,
-        variables=request.env,
-        ports=request.port,
-        choice=request.sandbox,
-        is_disabled=request.no_box,
-        network=request.network,
-        policy_commit=policy_commit,
-        task=task,
-    )
     directory = resolve_hidden_tests_dir(
         context.repository, context.cwd, request.exam, request.exam_files
     )
-    test_env = build_test_environment(context, options)
+    test_env = build_environment(context, config, task=task)
     allow_list.announce_allow_list(context, test_env.sandbox)
     if directory is None:
-        return test_env, None
-    hidden_tests = HiddenTests(tests=request.exam, directory=directory, test_env=test_env)
-    return build_test_environment(context, replace(options, hidden=(directory,))), hidden_tests
+        return RaceEnvironment(config=config, test_env=test_env)
+    return RaceEnvironment(
+        config=config,
+        test_env=build_environment(context, config, task=task, hidden=(directory,)),
+        hidden_tests=HiddenTests(tests=request.exam, directory=directory, test_env=test_env),
+    )
 
 
 def run_race(
     context: Context,
     task: Task,
     request: RaceRequest,
-    environments: RaceEnvironments,
+    environment: RaceEnvironment,
     only: Collection[int] = (),
     publish: Callable[[Run], Publish] | None = None,
 ) -> tuple[Race, list[str]]:
@@ -76,22 +78,22 @@ def run_race(
     `publish` is passed on to `Race`. Raises `interrupted` if the race is stopped.
     """
     space = context.space
-    test_env, hidden_tests = environments
+    config, test_env = environment.config, environment.test_env
     os.makedirs(space.get_run_path(task.id), exist_ok=True)
     options = RaceOptions(
         directory=orchestration.get_race_dir(context.worktrees_dir, space, task),
         jobs=request.jobs or orchestration.choose_job_count(space, task, only),
         checkpoint_s=request.checkpoint_every,
-        timeout_s=request.timeout or AGENT_TIMEOUT_S,
+        timeout_s=config.agent_timeout_s,
         silence_s=request.silence_timeout,
-        test_timeout_s=request.timeout or DEFAULT_TEST_TIMEOUT_S,
+        test_timeout_s=config.settings.timeout_s,
         chain_bytes_max=request.max_size,
         session=context.environ.get("WAGGLE_SESSION"),
     )
-    settings = TestSettings(
+    settings = replace(
+        config.settings,
         commands=task.body.tests,
-        setup=task.body.setup,
-        timeout_s=options.test_timeout_s,
+        setup=task.body.setup or config.settings.setup,
         report_globs=task.body.results,
     )
     if not test_env.sandbox.capabilities.hides_files:
@@ -100,7 +102,14 @@ def run_race(
     context.on_event = wrap_with_event_log(space, context.on_event)
     with contextlib.closing(BrokerLauncher(context, task.id)) as broker:
         race = Race(
-            space, task, options, test_env, settings, broker, context.on_event, hidden_tests
+            space,
+            task,
+            options,
+            test_env,
+            settings,
+            broker,
+            context.on_event,
+            environment.hidden_tests,
         )
         race.only_slots, race.publish = only, publish
         return race, orchestration.execute_race(race, context.run_async)
@@ -109,7 +118,7 @@ def run_race(
 def run_race_slots(context: Context, task: Task, slots: Collection[int]) -> None:
     """Execute the runs in `slots` with the options that the task's race was started with."""
     request = merge_saved_request(context, task, RaceRequest())
-    race, _ = run_race(
-        context, task, request, build_race_environments(context, request, task.id), slots
-    )
+    config = resolve_race_config(context, request)
+    environment = build_race_environment(context, config, request, task.id)
+    race, _ = run_race(context, task, request, environment, slots)
     race.remove_run_dirs()

@@ -93,6 +93,8 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """Descriptions of the parts of the project that no test covers."""
     changes: dict[str, str] = msgspec.field(default_factory=dict)
     """A description of the size of each candidate's change."""
+    pending_slow_tests: tuple[str, ...] = ()
+    """The project's slow test commands, unless the winner has passed them in order to land."""
 
 
 def format_race(result: RaceResult) -> Iterator[str]:
@@ -256,6 +258,10 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
         return
     if result.not_landed:
         yield f"not landed: {sanitize_line(result.not_landed, 400)}"
+    elif result.pending_slow_tests:
+        commands = format_truncated_list(result.pending_slow_tests, 2, 50)
+        yield f"the slow tests have not run: {commands}"
+        yield f"      `waggle race --resume --task {task} --land` runs them before landing"
     if result.tied and not any(asked.answer for asked in result.questions):
         first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
         yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"

@@ -17,7 +17,7 @@ from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import operation
-from waggle.commands.race.launch import build_race_environments, run_race
+from waggle.commands.race.launch import build_race_environment, resolve_race_config, run_race
 from waggle.commands.race.output import MAX_RANKS_SHOWN, RaceResult, RunShape, format_race
 from waggle.commands.race.request import (
     RaceRequest,
@@ -30,6 +30,7 @@ from waggle.commands.race.request import (
 from waggle.commands.results import choose, last_shown, lookup
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
+from waggle.commands.test_config import collect_test_options, warn_about_unused_settings
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import format_verdict
@@ -40,8 +41,11 @@ from waggle.state.tasks import Task
 from waggle.testrunner import baselines
 from waggle.testrunner.baselines import has_baseline
 from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.workqueue import leaderboard
+from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.test_config import TestOptions
 from waggle.worktree import run_dirs
 from waggle.worktree.diff import format_change_size
 
@@ -95,6 +99,7 @@ def _conclude_race(
         else [],
         changes=_describe_change_sizes(context, outcome),
         questions=questions,
+        pending_slow_tests=race.settings.slow_commands,
         choice=choice,
         passed=winner is not None
         and bool(winner.checks.passed)
@@ -180,11 +185,14 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if resumed_task is not None:
         request = merge_saved_request(context, resumed_task, request)
     known_task = resumed_task or (context.resolve_task(request.task) if request.task else None)
-    environments = build_race_environments(context, request, known_task.id if known_task else None)
+    known_id = known_task.id if known_task else None
+    config = resolve_race_config(context, request)
+    environment = build_race_environment(context, config, request, known_id)
+    warn_about_unused_settings(context)
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)
     try:
-        running_race, touched = run_race(context, task, request, environments)
+        running_race, touched = run_race(context, task, request, environment)
     except WaggleError as error:
         if is_new and error.code != "interrupted":
             _discard_unstarted_race(
@@ -194,10 +202,14 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
     running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
     result = _conclude_race(context, task, touched, running_race, questions)
-    return _land_winner(context, task, result) if request.land else result
+    if not request.land:
+        return result
+    return _land_winner(context, task, result, config.options, running_race.settings)
 
 
-def _land_winner(context: Context, task: Task, result: RaceResult) -> RaceResult:
+def _land_winner(
+    context: Context, task: Task, result: RaceResult, options: TestOptions, settings: TestSettings
+) -> RaceResult:
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.commands.landing.land import land_race_candidate
 
@@ -210,12 +222,21 @@ def _land_winner(context: Context, task: Task, result: RaceResult) -> RaceResult
         reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
     elif result.equals:
         reason = f"{result.equals} different candidates pass all tests"
-    elif allow_list.changes_allow_list(context, task.body.base or "", result.winner.commit or ""):
-        reason = "it changes the network allow-list; review it, then run `waggle apply`"
+    elif changed := allow_list.describe_settings_change(
+        context, task.body.base or "", result.winner.commit or ""
+    ):
+        reason = f"it changes {changed}; review it, then run `waggle apply`"
     else:
+        work_settings = msgspec.structs.replace(
+            collect_test_options(context, options, WorkSettings),
+            tests=settings.commands,
+            slow_tests=settings.slow_commands,
+            setup=settings.setup,
+            results=settings.report_globs,
+        )
         try:
-            landed = land_race_candidate(context, task, result.winner.id)
-            return msgspec.structs.replace(result, landed=landed.commit)
+            landed = land_race_candidate(context, task, result.winner.id, work_settings)
+            return msgspec.structs.replace(result, landed=landed.commit, pending_slow_tests=())
         except WaggleError as error:
             reason = f"{error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)

@@ -31,8 +31,9 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
+from waggle.commands.task_tests import RACE_REQUEST_FILE
 from waggle.commands.tasks import edit
-from waggle.commands.test_detection import detect_test_commands
+from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.sandbox.symlinks import is_package_environment
@@ -44,6 +45,7 @@ from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue import leaderboard
 from waggle.workqueue.policy import SECONDS_MAX
+from waggle.workqueue.test_config import TestOptions
 from waggle.worktree import commits
 
 
@@ -61,7 +63,7 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = ()
     n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
     test: Annotated[
-        tuple[str, ...], opt("the test command (default: detected from the project)", "CMD")
+        tuple[str, ...], opt("the test command (default: from .waggle.toml, or detected)", "CMD")
     ] = ()
     exam: Annotated[
         tuple[str, ...],
@@ -114,7 +116,6 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     list_agents: Annotated[bool, opt("list the known clients and exit")] = False
 
 
-_REQUEST_FILE = "asked.json"
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
 """Task fields that cannot change once they are set."""
 
@@ -152,10 +153,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         results=request.results,
     )
     body = edit.build_task_body(context, task_request)
-    if not body.tests:
-        body = msgspec.structs.replace(
-            body, tests=detect_test_commands(context, context.subdirectory, body.setup)
-        )
+    body = _fill_in_project_commands(context, body)
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
     if body.base is None:
@@ -172,6 +170,13 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     )
     prompts.save_oversized_prompt_locally(context.space, task.id, full_prompt)
     return task
+
+
+def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
+    """Return `body` with the project's tests and setup where it has none of its own."""
+    options = TestOptions(tests=body.tests, setup=body.setup)
+    settings = resolve_test_config(context, options, detect_in=context.subdirectory).settings
+    return msgspec.structs.replace(body, tests=settings.commands, setup=settings.setup)
 
 
 def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
@@ -227,9 +232,10 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
                 f"Omit --{option}, or start a new task with `waggle race PROMPT --{option} ...`.",
             )
     if not (body.tests or values["tests"] or request.resume):
-        values["tests"] = detect_test_commands(
-            context, context.subdirectory, body.setup or requested.setup
+        filled = _fill_in_project_commands(
+            context, msgspec.structs.replace(body, setup=body.setup or requested.setup)
         )
+        values |= {"tests": filled.tests, "setup": filled.setup}
     if values["tests"] and not body.tests:
         baselines.discard_baseline(context.space, task.id)
     values["folder"] = requested.folder
@@ -360,21 +366,26 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
 
 
 def save_request(context: Context, task: Task, request: RaceRequest) -> None:
-    """Save a race's options so that it can be resumed."""
+    """Save a race's options so that it can be resumed, and for `check` and `combine`."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
     allow_list.save_race_hosts(context, task, request.network)
     # Earlier versions reject options that they do not know, so unused ones are left out.
     defaults = msgspec.structs.asdict(RaceRequest())
-    options = msgspec.structs.asdict(request)
+    paths = collect_test_options(context, request, TestOptions)
+    options = msgspec.structs.asdict(request) | {  # A later command may run in another directory.
+        "writable": paths.writable,
+        "readable": paths.readable,
+        "exam_files": request.exam_files and os.path.join(context.cwd, request.exam_files),
+    }
     used = {name: value for name, value in options.items() if value != defaults[name]}
     write_private_file(
-        context.space.get_run_path(task.id, _REQUEST_FILE), msgspec.json.encode(used).decode()
+        context.space.get_run_path(task.id, RACE_REQUEST_FILE), msgspec.json.encode(used).decode()
     )
 
 
 def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> RaceRequest:
     """Return the options that the race started with, overridden by those in `request`."""
-    path = context.space.get_run_path(task.id, _REQUEST_FILE)
+    path = context.space.get_run_path(task.id, RACE_REQUEST_FILE)
     if not os.path.exists(path):
         return request
     with open(path, "rb") as file:

@@ -14,10 +14,10 @@ import msgspec
 from waggle.agents import prompts, run_planning
 from waggle.agents.judge import ask_judge
 from waggle.agents.task_verdicts import ENVIRONMENTS_DIR
-from waggle.commands import sandbox_options
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
 from waggle.commands.results import last_shown, lookup
+from waggle.commands.task_tests import build_task_suite
 from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import Agent
@@ -137,9 +137,7 @@ def _prepare_test_environment(context: Context, task: Task) -> TestEnvironment:
         context.worktrees_dir, context.space.replica[:12], task.id[:16], ENVIRONMENTS_DIR
     )
     return asyncio.run(
-        sandbox_options.build_environment_cache(context, task, directory).prepare(
-            task.body.base or ""
-        )
+        build_task_suite(context, task, directory).environments.prepare(task.body.base or "")
     )
 
 

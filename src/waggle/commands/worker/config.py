@@ -13,7 +13,6 @@ from msgspec import Struct
 from waggle.agents import clients
 from waggle.agents.conversation import SILENCE_TIMEOUT_S
 from waggle.commands.context import Context
-from waggle.commands.landing.suites import resolve_test_commands
 from waggle.commands.operation import opt
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.sandbox_options import (
@@ -27,11 +26,13 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
+from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.sandbox.base import require_on_path
 from waggle.testrunner.runner import TestEnvironment
 from waggle.workqueue import budget, policy
 from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.target import WorkSettings
 from waggle.workqueue.worker_factory import WorkerArguments, WorkerFactory
 
 HEALTH_TIMEOUT_S = 1800.0
@@ -173,18 +174,27 @@ def resolve_policy(
     return msgspec.structs.replace(effective_policy, agents=available)
 
 
+def build_work_settings(context: Context, request: WorkRequest, onto: str) -> WorkSettings:
+    """Return the options in `request` that later commands on the queue reuse."""
+    settings = collect_test_options(
+        context, msgspec.structs.replace(request, onto=onto), WorkSettings
+    )
+    added_setup = context.make_cwd_command_portable(request.setup) if request.setup else ""
+    return msgspec.structs.replace(settings, added_setup=added_setup)
+
+
 def create_worker_factory(
     context: Context,
     request: WorkRequest,
     test_env: TestEnvironment,
-    onto: str,
+    settings: WorkSettings,
     until_ms: int | None,
     name: str,
 ) -> WorkerFactory:
-    """Return the factory for the worker `name`, whose target branch is `onto`."""
+    """Return the factory for the worker `name`, which tests as `settings` says."""
     arguments = WorkerArguments(
         name=name,
-        onto=onto,
+        settings=settings,
         directory=os.path.join(context.worktrees_dir, context.space.replica[:12], name),
         cwd=context.cwd,
         jobs=request.jobs,
@@ -194,11 +204,9 @@ def create_worker_factory(
         labels=request.label,
         until_ms=until_ms,
         land=request.land,
-        timeout_s=request.timeout,
         silence_s=request.silence_timeout,
         reviewer=request.reviewer,
         agents_review=not request.no_reviewer,
-        network=request.network,
         session=context.environ.get("WAGGLE_SESSION"),
     )
     return WorkerFactory(
@@ -206,7 +214,7 @@ def create_worker_factory(
         test_env,
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
-        resolve_tests=partial(resolve_test_commands, context),
+        resolve_tests=partial(resolve_test_config, context, detect_in=""),
         open_brokers=partial(BrokerLauncher, context),
         listen=context.on_event,
         now_ms=context.runtime.now_ms,

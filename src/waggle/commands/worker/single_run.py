@@ -5,26 +5,28 @@ from __future__ import annotations
 import contextlib
 import os
 
+from msgspec.structs import replace
+
 from waggle.agents.attempt import build_agent_identity
 from waggle.agents.orchestration import get_race_dir
 from waggle.agents.race_status import IN_PROGRESS_MARKER
 from waggle.agents.submission import Publish
 from waggle.commands.context import Context
-from waggle.commands.landing.suites import build_tests
-from waggle.commands.race.launch import build_race_environments, run_race
+from waggle.commands.landing.suites import build_tests, load_queue_settings
+from waggle.commands.race.launch import RaceEnvironment, build_race_environment, run_race
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.test_detection import detect_test_commands
+from waggle.commands.test_config import resolve_test_config, reuse_saved_options
 from waggle.errors import WaggleError
 from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.tasks import Task
-from waggle.workqueue import policy, target
+from waggle.workqueue import policy
 from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.delivery import Delivery, DeliveryContext, ReviewPolicy
 from waggle.workqueue.loader import load_queue_state
 from waggle.workqueue.model import AttemptPlan
-from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.test_config import TestConfig
 
 
 def run_single_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
@@ -50,7 +52,8 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 
 
 def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
-    tests, review = _load_queue_tests_and_policy(context, task)
+    tests, config = _load_queue_tests(context, task)
+    review = policy.read_policy(context.repository, tests.onto).policy
     delivery_context = DeliveryContext(
         space=context.space,
         by=context.agent,
@@ -78,32 +81,24 @@ def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot
         )
         return Delivery(delivery_context, task, run, plan).publish
 
-    environments = (context.run_async(tests.runner.environments.prepare(previous.commit)), None)
-    run_race(context, task, RaceRequest(), environments, (slot,), make_publisher)[
-        0
-    ].remove_run_dirs()
+    test_env = context.run_async(tests.runner.environments.prepare(previous.commit))
+    # The queue's tests judge the candidate, so the race itself runs only the task's setup.
+    config = replace(config, settings=replace(config.settings, setup=None))
+    environment = RaceEnvironment(config=config, test_env=test_env)
+    race, _ = run_race(context, task, RaceRequest(), environment, (slot,), make_publisher)
+    race.remove_run_dirs()
 
 
-def _load_queue_tests_and_policy(
-    context: Context, task: Task
-) -> tuple[QueueTests, policy.WorkPolicy]:
-    """Return the queue's tests as local workers run them, and the target's policy."""
-    settings = target.load_settings(context.repository.store_dir) or WorkSettings()
-    onto = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
-    work_policy = policy.read_policy(context.repository, onto).policy
-    test_env, _ = build_race_environments(
-        context, RaceRequest(network=settings.network), task.id, onto
-    )
-    setup = settings.setup or work_policy.setup
+def _load_queue_tests(context: Context, task: Task) -> tuple[QueueTests, TestConfig]:
+    """Return the queue's tests as local workers run them, after a baseline run on the target."""
+    settings, onto = load_queue_settings(context)
+    options = reuse_saved_options(context, settings)
+    config = resolve_test_config(context, options, onto, detect_in="")
+    test_env = build_race_environment(context, config, RaceRequest(), task.id).test_env
     directory = get_race_dir(context.worktrees_dir, context.space, task)
-    commands = (
-        settings.tests
-        or tuple(map(context.make_command_portable, work_policy.tests))
-        or detect_test_commands(context, setup=setup)
-    )
-    tests = build_tests(context, test_env, WorkSettings(tests=commands, setup=setup), directory)
+    tests = build_tests(context, test_env, config.settings, directory)
     context.run_async(tests.establish_baseline(onto))
-    return tests, work_policy
+    return tests, config
 
 
 def end_abandoned_runs(context: Context, task: Task) -> None:

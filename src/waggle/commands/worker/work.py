@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.agents.event_log import wrap_with_event_log
 from waggle.agents.events import Event
-from waggle.commands import allow_list, forge_config, sandbox_options
+from waggle.commands import allow_list, forge_config
 from waggle.commands.context import Context
 from waggle.commands.forge.poller import ForgePoller
 from waggle.commands.forge.rounds import ForgeProblem, format_problem
@@ -22,7 +22,13 @@ from waggle.commands.landing.background_sync import send_own_log
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.members.enroll import enroll_or_ensure_store, sync_and_check_invitation
 from waggle.commands.operation import operation
-from waggle.commands.worker.config import WorkRequest, create_worker_factory, resolve_policy
+from waggle.commands.test_config import build_environment, resolve_test_config
+from waggle.commands.worker.config import (
+    WorkRequest,
+    build_work_settings,
+    create_worker_factory,
+    resolve_policy,
+)
 from waggle.commands.worker.departure import Departure
 from waggle.commands.worker.monitor import WorkerMonitor, monitor_worker
 from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
@@ -137,17 +143,8 @@ def _process_queue(
     effective_policy = resolve_policy(context, request, loaded_policy)
     for command in loaded_policy.policy.tests:
         context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
-    options = sandbox_options.SandboxOptions(
-        writable=request.writable,
-        readable=request.readable,
-        variables=request.env,
-        ports=request.port,
-        choice=request.sandbox,
-        is_disabled=request.no_box,
-        network=request.network,
-        policy_commit=onto.commit,
-    )
-    test_env = sandbox_options.build_test_environment(context, options)
+    settings = build_work_settings(context, request, onto.name)
+    test_env = build_environment(context, resolve_test_config(context, settings, onto.commit))
     allow_list.announce_allow_list(context, test_env.sandbox)
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox))
@@ -155,9 +152,9 @@ def _process_queue(
     with acquire_worker_name(repository.store_dir) as name:
         try:
             worker_factory = create_worker_factory(
-                context, request, test_env, onto.name, until_ms, name
+                context, request, test_env, settings, until_ms, name
             )
-            poller = ForgePoller(context, test_env, worker_factory.get_policy, name)
+            poller = ForgePoller(context, worker_factory, name)
             # The target of a worker that stays may get a forge later.
             companion = poller if effective_policy.forge or until_ms else None
             worker_run = _run_worker(
