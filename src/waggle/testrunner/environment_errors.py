@@ -45,6 +45,10 @@ _FIX_TESTS_HINT = (
 _AGENTS_FIX_HINT = "The agents are expected to fix this."
 
 
+class UnexplainedFailure(Blocker, frozen=True, kw_only=True):
+    """Tests that do not load or start, with nothing that points to the machine."""
+
+
 class _ParsedRun(FinishedRun, frozen=True, kw_only=True):
     parsed: TestOutput
 
@@ -65,7 +69,7 @@ def find_blocker(
     names only installed programs. `results` are the test cases that a runner reported, and
     `reporter_started` is whether a runner that reports every test was started.
     """
-    text = re.sub(r"\x1b\[[\d;?]*[A-Za-z]|\r", "", output[-OUTPUT_CHARS_MAX:])
+    text = _clean_output(output)
     parsed = TestOutput(
         command=command, text=text, results=results, reporter_started=reporter_started
     )
@@ -95,7 +99,49 @@ def find_blocker(
     blocker = (
         _find_empty_submodule_blocker(run)
         or _first_blocker(ecosystem.find_blocker(run) for ecosystem in ECOSYSTEMS)
-        or _find_unreachable_service_blocker(run)
+        or _find_missing_resource_blocker(run)
+    )
+    return blocker or (
+        _find_load_failure_blocker(run) if parsed.has_run_tests else _find_no_tests_blocker(run)
+    )
+
+
+def find_machine_cause(command: str, output: str, project: Project) -> Blocker | None:
+    """Return the missing service, program, package, permission or name lookup in `output`.
+
+    Unlike `find_blocker`, it does so even if other tests passed, and even if the service may be the
+    project's own. `output` should have passed through `select_error_lines`.
+    """
+    parsed = TestOutput(command=command, text=output)
+    run = _ParsedRun(command=command, exit=1, text=output, project=project, parsed=parsed)
+    return (
+        _find_empty_submodule_blocker(run)
+        or _first_blocker(ecosystem.find_missing_packages(run) for ecosystem in ECOSYSTEMS)
+        or _find_missing_resource_blocker(run)
+        or _find_refused_connection_blocker(run)
+        or _PERMISSION.match_blocker(run)
+    )
+
+
+def select_error_lines(output: str) -> str:
+    """Return `output` without the lines that only quote a test's source or compare values."""
+    lines = _clean_output(output).splitlines()
+    return "\n".join(line for line in lines if not _QUOTED_TEST_CODE.search(line))
+
+
+def list_missing_files(output: str) -> list[str]:
+    """Return the paths that `output` reports as missing."""
+    paths = (match[match.lastindex or 0] for match in _NO_FILE.finditer(output))
+    return list(dict.fromkeys(paths))
+
+
+def _clean_output(output: str) -> str:
+    return re.sub(r"\x1b\[[\d;?]*[A-Za-z]|\r", "", output[-OUTPUT_CHARS_MAX:])
+
+
+def _find_missing_resource_blocker(run: _ParsedRun) -> Blocker | None:
+    return (
+        _find_unreachable_service_blocker(run)
         or _find_unset_variable_blocker(run)
         or _find_missing_program_blocker(run)
         or _first_blocker(pattern.match_blocker(run) for pattern in _ERROR_PATTERNS)
@@ -105,9 +151,6 @@ def find_blocker(
             for pattern in ecosystem.error_patterns
         )
         or _NETWORK.match_blocker(run)
-    )
-    return blocker or (
-        _find_load_failure_blocker(run) if parsed.has_run_tests else _find_no_tests_blocker(run)
     )
 
 
@@ -139,7 +182,9 @@ def _find_no_tests_blocker(run: _ParsedRun) -> Blocker | None:
     if output_parser.is_fixable_by_code(parsed.last_exception or parsed.text):
         message = f"no test can run yet: {parsed.error_line}"
         return Blocker(message=message, next_step=_AGENTS_FIX_HINT, is_fatal=False)
-    return Blocker(message=f"no tests ran: {parsed.error_line}", next_step=_FIX_TESTS_HINT)
+    return UnexplainedFailure(
+        message=f"no tests ran: {parsed.error_line}", next_step=_FIX_TESTS_HINT
+    )
 
 
 def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
@@ -166,9 +211,9 @@ def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
     commands = (item.build_command_excluding_files(run.command, unfixable) for item in ECOSYSTEMS)
     command = next(filter(None, commands), None) if run.parsed.has_run_tests else None
     if command is None:
-        return Blocker(message=message, next_step=_FIX_TESTS_HINT)
+        return UnexplainedFailure(message=message, next_step=_FIX_TESTS_HINT)
     next_step = f"Fix the error, or exclude the affected tests: --test {shlex.quote(command)}"
-    return Blocker(message=message, next_step=next_step)
+    return UnexplainedFailure(message=message, next_step=next_step)
 
 
 def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:
@@ -176,7 +221,8 @@ def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:
         return None
     return Blocker(
         message="the tests timed out",
-        next_step="Raise the limit with --timeout S, or choose faster tests with --test CMD.",
+        next_step="Raise the limit with --timeout S or `test_timeout` in .waggle.toml, or choose "
+        "faster tests with --test CMD.",
         is_fatal=False,
     )
 
@@ -318,6 +364,39 @@ def _find_unreachable_service_blocker(run: _ParsedRun) -> Blocker | None:
     return None
 
 
+def _find_refused_connection_blocker(run: _ParsedRun) -> Blocker | None:
+    refused = "\n".join(match[0] for match in _CONNECTION_REFUSED.finditer(run.text))
+    if not refused:
+        return None
+    port = next(iter(_ADDRESS.findall(refused)), "")
+    return Blocker(
+        message=f"a connection {f'to port {port} ' if port else ''}was refused",
+        next_step=format_port_hint(port or "N"),
+    )
+
+
+def format_port_hint(port: object = "N") -> str:
+    """Return the hint for a local service that the tests cannot reach."""
+    return (
+        f"Start the service if it is not running, and allow access to its port with --port {port}, "
+        f"or with `ports = [{port}]` in .waggle.toml."
+    )
+
+
+_QUOTED_TEST_CODE = re.compile(
+    r"\bassert(?:\w*[(.!]| )|\b(?:expect|raises)\(|^[>\s]*(?:except|raise|throw) | [!=]= "
+    r"|^(?:E?\s+)?(?:[-+] |(?i:expected|received|actual|left|right)\b)"
+)
+_NO_FILE = re.compile(
+    r"[Nn]o such file or directory(?::|, \w+| @ \w+ -) ['\"]?([^\s'\"]+)"
+    r"|(?<![^\s'\"])([^\s:'\"]+)['\"]?(?::| \() ?[Nn]o such file or directory(?![:,]| @)"
+)
+_PERMISSION = ErrorPattern(
+    r"\[Errno (?:1|13|30)\]|\b(?:EACCES|EPERM|EROFS):|\(os error (?:1|13|30)\)"
+    r"|/[^\s/]*(?::| \() ?(?i:permission denied|operation not permitted|read-only file system)",
+    "the system denied the tests access to something",
+    "Fix its permissions, or allow access with --readable PATH or --writable PATH.",
+)
 _UNSET_VARIABLE = re.compile(
     r"environ\b[\s\S]{1,2000}?\bKeyError: '(\w+)'"
     r"|(?i:environment variable) [`'\"]?([A-Z]\w+)[`'\"]? (?:is |was |must be |has to be )?"
@@ -340,7 +419,9 @@ def _find_unset_variable_blocker(run: _ParsedRun) -> Blocker | None:
 
 _NETWORK = ErrorPattern(
     r"getaddrinfo E\w+|failure in name resolution|Name or service not known"
-    r"|[Nn]etwork is unreachable",
+    r"|[Nn]etwork is unreachable|ENETUNREACH|nodename nor servname|could not translate host name"
+    r"|Could not resolve host|UnknownHostException|failed to lookup address"
+    r"|\blookup \S+(?: on \S+)?: (?:no such host|dial|read)",
     "the tests need the network, but run without network access",
     _NO_NETWORK_HINT,
 )

@@ -21,11 +21,9 @@ def list_missing_protections(
     if results is None or not results.outcomes:
         is_bare = reporting_mode == reporting.WITHOUT_REPORTERS
         cause = "does not tolerate test reporters" if is_bare else "reported no test names"
-        return [f"{name} {cause}, so only its exit status and output are used, and no canary tests"]
+        return [f"{name} {cause}, so only its exit status and output are used, without canaries"]
     if results.canaries_ok or results.outcomes.keys() <= results.unloaded.keys():
         return []  # a runner that cannot load its tests does not reach the canaries either
     cause = "ran without" if reporting_mode == reporting.WITH_CANARIES else "does not tolerate"
-    return [
-        f"{name} {cause} canary tests, so a test runner patched to pass everything would go "
-        "unnoticed"
-    ]
+    risk = "a test runner patched to pass everything would go unnoticed"
+    return [f"{name} {cause} canary tests, so {risk}"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import uuid
+import re
 from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
@@ -23,13 +23,18 @@ from waggle.sandbox.process import ProcessEnd
 from waggle.sandbox.withheld import find_suspects, find_suspects_in_project, format_withheld
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import checkout, command_paths, reporting, shared_ports
+from waggle.testrunner.build_cache import BuildCache
 from waggle.testrunner.checkout import TestCommit
 from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.reporter_env import read_report_file
 from waggle.testrunner.environment_errors import find_blocker
 from waggle.testrunner.output_parser import TestOutput, parse_summary
+from waggle.testrunner.read_observer import ReadObserver
 from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
+from waggle.utils.ids import blake2b
+from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -38,9 +43,12 @@ SHARED_CHECKOUT_FILES_MIN = 3000
 """In repositories with at least this many files, test runs share one checkout of the base."""
 OUTPUT_LINES_MAX = 20_000
 """Maximum number of output lines that are parsed for test results."""
-RUN_ID_CHARS = 12
+RUN_ID_BYTES = 6
 INVALID_RUN_STATUS = 125
 """The exit status of a run that exited with 0 although its reports do not support that."""
+_SAVE_NETWORK_COUNTERS = '"$@"; status=$?; cat /proc/net/snmp 2>/dev/null >"$0"; exit $status'
+"""Runs a command, and then saves the counters of its private network before that disappears."""
+_ATTEMPT_FAILS = re.compile(rb"^Tcp:(?: -?\d+){6} (\d{1,18}) ", re.MULTILINE)
 
 
 class TestPlan(Struct, frozen=True, kw_only=True):
@@ -83,6 +91,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
     reads: FileReads | None = None
     """The files that the command read, or None if that could not be observed."""
+    failed_connections: int = 0
+    """How many of its TCP connections failed. They are counted only in a private network."""
 
 
 class TestEnvironment(Struct, frozen=True, kw_only=True):
@@ -95,6 +105,8 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """The checkout in which the setup command ran."""
     shared_checkout: Worktree | None = None
     """An unmodified checkout of the base, used as the lower layer of each test run's checkout."""
+    build_cache: BuildCache | None = None
+    """The baseline's compiled dependencies, of which each test run gets a copy."""
     now_ms: Callable[[], int] = lambda: 0
     """The wall clock, which tells when a client's login expires."""
 
@@ -192,34 +204,58 @@ async def _run_tests_once(
         env.environ,
     )
     # A command may need what an earlier one installed, and cleaning between commands ignores lower
-    # layers.
-    lower_checkout = env.shared_checkout if len(plan.tests) == 1 else None
+    # layers. The base gets its own checkout, because reads of a lower layer cannot be observed.
+    shared = env.shared_checkout
+    is_layered = shared is not None and len(plan.tests) == 1 and plan.commit != shared.base
+    lower_checkout = shared if is_layered else None
     tree = await check_out_commit(env, directory, test_commit.commit, lower_checkout)
     try:
+        if env.build_cache:
+            await asyncio.to_thread(env.build_cache.restore_into, tree)
         files = await asyncio.to_thread(commits.list_commit_files, repository, plan.base)
+        tracked = await asyncio.to_thread(commits.list_commit_files, repository, tree.base)
+        observer = await asyncio.to_thread(ReadObserver, tree, tracked, repository.work_tree)
         test_runs = []
         for number, test in enumerate(plan.tests, 1):
             if number > 1:
                 await asyncio.to_thread(run_dirs.reset_worktree, repository, tree)
             if plan.files:
-                await asyncio.to_thread(run_dirs.overwrite_files, repository, tree, plan.files)
+                await asyncio.to_thread(_overwrite_files, repository, tree, plan.files)
             on_command_start(test)
             test_run = await _run_test_command(
-                env, tree, plan, test, f"{logs}-test-{number}.log", files
+                env, tree, plan, test, f"{logs}-test-{number}.log", files, observer
             )
             test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
         if plan.commit == plan.base:  # files that tests create on the base are not an agent's work
             await asyncio.to_thread(
                 ignored_files.write_test_artifact_patterns, repository, tree, f"{logs}.made"
             )
+        if env.build_cache and not plan.files:
+            await asyncio.to_thread(env.build_cache.save_from, env.sandbox, tree)
         await asyncio.to_thread(env.sandbox.finish_test_run, tree)
         return test_runs
     finally:
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
 
 
+def _overwrite_files(repository: Repository, tree: Worktree, files: Mapping[str, bytes]) -> None:
+    """Write `files` over the checkout. Those below a mount go into the run's own layer of it."""
+    run_dirs.overwrite_files(repository, tree, files)
+    provisions = mounts.read_provisions(tree) or mounts.Provisions()
+    prefixes = tuple(f"{mount}/" for mount in provisions.mounts)
+    if mounted := {path: data for path, data in files.items() if f"{path}/".startswith(prefixes)}:
+        layer = mounts.get_overlay_upper_dir(tree, "tree")
+        run_dirs.overwrite_files(repository, tree, mounted, layer)
+
+
 async def _run_test_command(
-    env: TestEnvironment, tree: Worktree, plan: TestPlan, test: str, log: str, files: Sequence[str]
+    env: TestEnvironment,
+    tree: Worktree,
+    plan: TestPlan,
+    test: str,
+    log: str,
+    files: Sequence[str],
+    observer: ReadObserver,
 ) -> TestRun:
     """Run one test command in its checkout, and collect the test cases that its runner reports."""
     mode = plan.reporting_modes.get(test, reporting.WITH_CANARIES)
@@ -231,6 +267,15 @@ async def _run_test_command(
         reporting.install_reporters, reporter_env, env.environ, mode
     )
     command = await prepare_test_command(env, tree, reporting.preserve_reporters(test))
+    counters = os.path.join(reporter_env.report_dir, "network-counters")
+    is_private = env.sandbox.capabilities.has_private_network
+    save_counters = (
+        "sh",
+        "-c",
+        _SAVE_NETWORK_COUNTERS,
+        env.sandbox.to_sandbox_path(tree, counters),
+    )
+    await asyncio.to_thread(observer.start_command)
     process_end = await run_in_sandbox(
         env,
         tree,
@@ -238,8 +283,10 @@ async def _run_test_command(
         log,
         plan.timeout_s,
         hidden_mounts=plan.hidden_mounts,
-        extra_env={**reporter_variables, **build_test_variables()},
+        extra_env={**reporter_variables, **_build_test_variables(reporter_env.report_dir)},
+        wrapper=save_counters if is_private else (),
     )
+    reads = await asyncio.to_thread(observer.collect_reads)
     reported, output = (
         await asyncio.to_thread(reporting.read_results, reporter_env),
         read_last_lines(log, OUTPUT_LINES_MAX),
@@ -260,6 +307,8 @@ async def _run_test_command(
         reporting_mode=mode,
         results=reported,
         reporter_started=reporter_started,
+        reads=reads,
+        failed_connections=_count_failed_connections(counters),
     )
     if reported and reported.refusal:
         append_log_message(test_run, reported.refusal)
@@ -271,13 +320,21 @@ async def _run_test_command(
     return test_run
 
 
-def build_test_variables() -> dict[str, str]:
-    """Return the variables that one run of a test command gets.
+def _count_failed_connections(counters_path: str) -> int:
+    with contextlib.suppress(InputLimitError):  # a test replaced the file
+        if match := _ATTEMPT_FAILS.search(read_report_file(counters_path)):
+            return int(match[1])
+    return 0
+
+
+def _build_test_variables(report_dir: str) -> dict[str, str]:
+    """Return the variables that the run with the randomly named `report_dir` gets.
 
     Without `CI`, some runners watch for changes or reuse the developer's server. The id is short
     and alphanumeric, so that it can be part of the name of a database or container.
     """
-    return {"CI": "true", "WAGGLE_RUN_ID": uuid.uuid4().hex[:RUN_ID_CHARS]}
+    run_id = blake2b(os.fsencode(report_dir), digest_size=RUN_ID_BYTES).hexdigest()
+    return {"CI": "true", "WAGGLE_RUN_ID": run_id}
 
 
 async def prepare_test_command(env: TestEnvironment, tree: Worktree, command: str) -> str:
@@ -327,7 +384,7 @@ async def check_out_commit(
     return tree
 
 
-async def run_in_sandbox(
+async def run_in_sandbox(  # noqa: PLR0913 - four of them are independent options
     env: TestEnvironment,
     tree: Worktree,
     command: str,
@@ -337,10 +394,11 @@ async def run_in_sandbox(
     hidden_mounts: Sequence[str] = (),
     gateway: NetworkGateway | None = None,
     extra_env: Mapping[str, str] | None = None,
+    wrapper: Sequence[str] = (),
 ) -> ProcessEnd:
     """Run `command` in a checkout until it exits or times out, with `extra_env` added.
 
-    It has network access only if it is given a `gateway`.
+    It has network access only if it is given a `gateway`. `wrapper` precedes its shell.
     """
     with contextlib.suppress(FileNotFoundError):  # left by an earlier, unfinished run
         os.remove(log)
@@ -350,7 +408,7 @@ async def run_in_sandbox(
     argv = process.build_shell_argv(command_paths.expand_home_in_command(command, env.home))
     sandbox = gateway.open(env.sandbox, tree, variables) if gateway else env.sandbox
     launch = sandbox.wrap_command(
-        tree, argv, variables, network=gateway is not None, exposed_paths=hidden_mounts
+        tree, (*wrapper, *argv), variables, network=gateway is not None, exposed_paths=hidden_mounts
     )
     launch = gateway.route_through_proxy(launch) if gateway else launch
     process_file = f"{tree.run_dir}.process"
@@ -364,6 +422,16 @@ async def run_in_sandbox(
     return process_end
 
 
+def parse_run_output(test_run: TestRun) -> TestOutput:
+    """Return what the log and the reports of `test_run` say."""
+    return TestOutput(
+        command=test_run.command,
+        text=read_last_lines(test_run.log, OUTPUT_LINES_MAX),
+        results=test_run.results,
+        reporter_started=test_run.reporter_started,
+    )
+
+
 def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
     """Return what prevented a command from testing the project on this machine, or None."""
     if test_run.results and test_run.results.refusal:
@@ -372,25 +440,18 @@ def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
             next_step="Divide the tests among several test commands, or keep their output out "
             "of the report.",
         )
-    output, root = read_last_lines(test_run.log, OUTPUT_LINES_MAX), env.repository.work_tree or ""
-    status, reported = test_run.ended.exit, test_run.results
+    parsed, status = parse_run_output(test_run), test_run.ended.exit
     blocker = find_blocker(
         test_run.command,
         status,
-        output,
-        root,
+        parsed.text,
+        env.repository.work_tree or "",
         env.environ,
-        results=reported,
+        results=test_run.results,
         reporter_started=test_run.reporter_started,
     )
     if test_run.ended.timed_out or not (status or blocker):
         return blocker
-    parsed = TestOutput(
-        command=test_run.command,
-        text=output,
-        results=reported,
-        reporter_started=test_run.reporter_started,
-    )
     return _add_withheld_suspects(env.sandbox, parsed, blocker)
 
 
@@ -414,7 +475,8 @@ def _add_withheld_suspects(
         is_fatal = is_cause and not has_working_tests
         message = message if is_fatal else f"{message}, which the tests may need"
         return Blocker(message=message, next_step=next_step, is_fatal=is_fatal)
-    return Blocker(
+    blocker_type = Blocker if is_cause else type(blocker)  # a cause explains the failure
+    return blocker_type(
         message=f"{blocker.message}; {message}",
         next_step=next_step if is_cause else f"{blocker.next_step.rstrip('.')}. {next_step}",
         is_fatal=blocker.is_fatal or (is_cause and not has_working_tests),

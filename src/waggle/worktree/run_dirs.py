@@ -262,6 +262,7 @@ def _create_run_repository(
             name: value for name, value in settings.items() if _REMOTE_URL_CONFIG.fullmatch(name)
         }
         inherited |= {name: re.sub("//[^/]*@", "//", value) for name, value in remotes.items()}
+        inherited["core.trustctime"] = "false"  # resetting access times changes every ctime
     version = str(int("extensions.objectformat" in inherited))
     fixed = {"core.repositoryformatversion": version, "core.bare": "false"}
     head, refs = _build_head_and_refs(repository, worktree.base)
@@ -370,18 +371,30 @@ def exclude_paths(tree: Worktree, paths: Iterable[str], *, fresh: bool) -> None:
 # --- Test runs -------------------------------------------------------------------------------
 
 
-def overwrite_files(repository: Repository, tree: Worktree, files: Mapping[str, bytes]) -> None:
-    """Write `files` over those in the tree, until `reset_worktree` undoes that.
+def overwrite_files(
+    repository: Repository, tree: Worktree, files: Mapping[str, bytes], layer: str = ""
+) -> None:
+    """Write `files` over those in the tree until `reset_worktree` undoes that, or into `layer`.
 
     Git writes them, because it removes any symlink in the way, which could lead out of the tree.
     """
     git = PlainGit(repository, tree)
-    rows = []
-    for path, data in files.items():
-        oid = git.run("hash-object", "-w", "--no-filters", "--stdin", data=data).strip()
-        rows.append(b"100644 %s 0\t%s\0" % (oid, os.fsencode(path)))
+    if layer:
+        os.makedirs(layer, exist_ok=True)
+    oids = {
+        data: git.run("hash-object", "-w", "--no-filters", "--stdin", data=data).strip()
+        for data in set(files.values())
+    }
+    rows = [b"100644 %s 0\t%s\0" % (oids[data], os.fsencode(path)) for path, data in files.items()]
     git.run("update-index", "-z", "--replace", "--index-info", data=b"".join(rows))
-    git.run("checkout-index", "--force", "-z", "--stdin", data=b"\0".join(map(os.fsencode, files)))
+    args = (
+        "checkout-index",
+        "--force",
+        "-z",
+        "--stdin",
+        *([f"--prefix={layer}/"] if layer else []),
+    )
+    git.run(*args, data=b"\0".join(map(os.fsencode, files)))
 
 
 def reset_worktree(repository: Repository, tree: Worktree) -> None:

@@ -1,0 +1,40 @@
+"""Tell build output from installed packages, and find the command that rebuilds it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+
+from waggle.testrunner.ecosystems.node.detect import build_install_command
+from waggle.testrunner.ecosystems.project_files import Project, get_nested
+
+COMPILED_SUFFIXES = (".o", ".a", ".so", ".dylib", ".rlib", ".class", ".jar", ".node", ".wasm")
+_DEPENDENCY_DIRS = frozenset(
+    ("node_modules", "bower_components", ".yarn", "site-packages", "vendor", "third_party")
+)
+_DEPENDENCY_MARKERS = ("pyvenv.cfg", ".dist-info", "conda-meta")
+
+
+def holds_installed_packages(directory: str, entries: list[str]) -> bool:
+    """Return whether an untracked `directory` with these `entries` holds other people's code."""
+    return os.path.basename(directory) in _DEPENDENCY_DIRS or any(
+        entry.endswith(_DEPENDENCY_MARKERS) for entry in entries
+    )
+
+
+def find_build_commands(project: Project, package: str) -> tuple[str, str] | None:
+    """Return the commands that install the dependencies of the directory `package` and build it.
+
+    The root's script is preferred, because in a workspace it builds the packages in order.
+    """
+    for directory in dict.fromkeys(("", package)):
+        member = Project(project.resolve_path(directory), project.environ)
+        if get_nested(member.read_toml_or_json("package.json"), "scripts", "build"):
+            is_workspace = project.find_existing("package.json") is not None
+            install = build_install_command(project if is_workspace else member)
+            build = f"{install.removesuffix(' ci').partition(' install')[0]} run build"
+            if not directory:
+                return install, build
+            enter = f"cd {shlex.quote(directory)}"
+            return install if is_workspace else f"({enter} && {install})", f"({enter} && {build})"
+    return None
