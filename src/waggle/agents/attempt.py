@@ -52,6 +52,9 @@ CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
 AGENT_TIMEOUT_S = 3600.0
 """The default time limit for an agent."""
+NOTE_CHARS_MAX = 2000
+REFUSAL_CODES = frozenset({"held", "limit", "invalid"})
+"""The errors with which the log refuses a candidate. They end its run."""
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
@@ -395,7 +398,7 @@ class AttemptRunner:
             )
             delivered = await self._publish(submission)
         except WaggleError as error:
-            if error.code not in {"held", "limit", "invalid"}:
+            if error.code not in REFUSAL_CODES:
                 raise
             note = f"{error.message}.\n{error.next_step}"
             self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
@@ -406,7 +409,7 @@ class AttemptRunner:
         default_note = {"done": "", "stopped": "stopped by the user"}.get(
             status, summary.last_message
         )
-        note = delivered.note or default_note
+        note = "\n".join(filter(None, (delivered.note, default_note)))
         self._record_run_end(status, process_end, note, candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
             self.checkpointer.drop_checkpoint()
@@ -562,7 +565,7 @@ class AttemptRunner:
             exit=process_end.exit if process_end else None,
             duration_ms=process_end.duration_ms if process_end else 0,
             candidate=candidate,
-            note=clients.abbreviate_home(note)[:2000],
+            note=clients.abbreviate_home(note)[:NOTE_CHARS_MAX],
             until=summary.error.until_ms if summary.error else None,
             tokens=self.conversation.tokens,
             cost_microusd=self.conversation.cost_microusd,

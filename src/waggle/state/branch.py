@@ -16,6 +16,7 @@ from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Lease, Oid
 from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 FAILING_MAX = 20
+OUTPUT_CHARS_MAX = 2048
 LANDED_MAX = 256
 """The number of candidates that one entry can name."""
 Digest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
@@ -36,7 +37,7 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The result of running the project's tests on a tree."""
 
     KIND: ClassVar[str] = "tree.check"
-    TEXTS: ClassVar[tuple[str, ...]] = ("failing",)
+    TEXTS: ClassVar[tuple[str, ...]] = ("failing", "flaky", "output")
     tree: Oid
     tests: Digest
     """A digest of the shared test commands. Results of other commands do not apply."""
@@ -47,6 +48,10 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     fails: Count = 0
     failing: TestNames = ()
     duration_ms: Count = 0
+    flaky: TestNames = ()
+    """Tests that failed and then passed on this tree."""
+    output: Annotated[str, Meta(max_length=OUTPUT_CHARS_MAX)] = ""
+    """What the failing tests printed, for the agent that is asked to fix them."""
 
 
 class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -89,8 +94,8 @@ SCHEMA = """
 CREATE TABLE tree_claim(tree TEXT, tests TEXT, writer TEXT, at INTEGER NOT NULL,
   ends_ms INTEGER NOT NULL, PRIMARY KEY(tree, tests, writer)) WITHOUT ROWID;
 CREATE TABLE tree_check(tree TEXT, tests TEXT, replica TEXT, exit INTEGER NOT NULL, ran INTEGER,
-  fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, at INTEGER NOT NULL,
-  PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
+  fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, flaky TEXT NOT NULL,
+  output TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
   failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
@@ -102,7 +107,9 @@ CREATE TABLE result_landed(candidate TEXT, replica TEXT, commit_id TEXT, at INTE
 _UPSERT_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
   SET at = min(at, excluded.at), ends_ms = max(ends_ms, excluded.ends_ms)"""
 _UPSERT_CHECK = build_upsert_sql(
-    "tree_check", "tree, tests, replica", "exit, ran, fails, failing, duration_ms, at"
+    "tree_check",
+    "tree, tests, replica",
+    "exit, ran, fails, failing, duration_ms, flaky, output, at",
 )
 _UPSERT_BREAKS = build_upsert_sql(
     "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
@@ -119,7 +126,7 @@ class BranchFold:
     """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
 
     name = "branch"
-    version = 3
+    version = 4
     kinds: tuple[type[Body], ...] = (
         TreeClaim, TreeCheck, ResultBreaks, ResultChosen, ResultLanded,
     )  # fmt: skip
@@ -152,6 +159,8 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
             body.fails,
             _encode_test_names(body.failing),
             body.duration_ms,
+            _encode_test_names(body.flaky),
+            body.output,
         )
         db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
     elif isinstance(body, ResultBreaks):
@@ -186,6 +195,8 @@ class TreeTestResult(Struct, frozen=True):
     ran: int | None
     fails: int
     failing: tuple[str, ...]
+    flaky: tuple[str, ...]
+    duration_ms: int
     at: int
 
 
@@ -194,13 +205,14 @@ def list_tree_test_results(
 ) -> list[TreeTestResult]:
     """Return the `trusted` devices' test results for trees, for the given test commands."""
     rows = db.execute(
-        "SELECT tree, replica, exit, ran, fails, failing, at FROM tree_check WHERE tests = ?"
-        " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
+        "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at FROM tree_check"
+        " WHERE tests = ? AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
         (tests_digest, encode_json_array(trusted)),
     )
+    decode = _decode_test_names
     return [
-        TreeTestResult(tree, replica, status, ran, fails, _decode_test_names(failing), at)
-        for tree, replica, status, ran, fails, failing, at in rows
+        TreeTestResult(tree, replica, status, ran, fails, decode(failing), decode(flaky), ms, at)
+        for tree, replica, status, ran, fails, failing, flaky, ms, at in rows
     ]
 
 
@@ -225,6 +237,8 @@ class Blame(Struct, frozen=True):
     at: int
     onto: str | None
     failing: tuple[str, ...] = ()
+    output: str = ""
+    """What the failing tests printed."""
 
 
 def read_latest_blame_by_candidate(
@@ -232,13 +246,15 @@ def read_latest_blame_by_candidate(
 ) -> dict[str, Blame]:
     """Return each candidate's latest blame by a `trusted` device whose rules are version `gate`."""
     rows = db.execute(
-        "SELECT candidate, at, onto, failing FROM result_breaks WHERE gate = ?"
+        "SELECT candidate, at, onto, failing, (SELECT output FROM tree_check AS run"
+        " WHERE run.tree = blame.tree AND run.replica = blame.replica ORDER BY run.at DESC)"
+        " FROM result_breaks AS blame WHERE gate = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
         (gate, encode_json_array(trusted)),
     )
     return {
-        candidate: Blame(at, onto, _decode_test_names(failing))
-        for candidate, at, onto, failing in rows
+        candidate: Blame(at, onto, _decode_test_names(failing), output or "")
+        for candidate, at, onto, failing, output in rows
     }
 
 

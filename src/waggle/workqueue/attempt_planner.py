@@ -15,6 +15,7 @@ from waggle.state.costs import rank_agents_by_price
 from waggle.testrunner.runner import TestEnvironment
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.checkpoint_sync import find_readable_checkpoint, list_interrupted_attempts
+from waggle.workqueue.failure_output import format_output_for_prompt
 from waggle.workqueue.loader import get_vendor
 from waggle.workqueue.model import Attempt, AttemptPlan, QueuedCandidate, QueuedTask
 from waggle.workqueue.scheduler import ScheduledTask, get_dependency_candidates
@@ -97,14 +98,11 @@ class AttemptPlanner:
         answers = "" if answered else format_answers(questions)
         if scheduled.candidate_to_rebase is not None:
             old = queue_state.candidates[scheduled.candidate_to_rebase]
-            reason = snapshot.review_branch.excluded.get(old.id, "")
-            change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
-            extra_prompt = answers + _REBASE_PROMPT.format(why=reason, change=change)
             promised = old.promised_tests if old.verdict else None
             return replace(
                 plan,
                 rebases=old.id,
-                extra_prompt=extra_prompt,
+                extra_prompt=answers + self._describe_rebase(snapshot, old),
                 message=old.message,
                 promised_tests=promised,
             )
@@ -123,6 +121,13 @@ class AttemptPlanner:
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
+
+    def _describe_rebase(self, snapshot: Snapshot, old: QueuedCandidate) -> str:
+        """Return the part of a prompt that asks for a rebase of `old`, and says why."""
+        reason = snapshot.review_branch.excluded.get(old.id, "")
+        change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
+        output = format_output_for_prompt(old.blame.output) if old.breaks and old.blame else ""
+        return _REBASE_PROMPT.format(why=reason, change=change) + output
 
     def _plan_revision(
         self,
@@ -242,9 +247,9 @@ def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
 
 def _describe_failures(failed: Sequence[Attempt]) -> str:
     """Return the part of a prompt that says why earlier attempts failed."""
-    notes = [
-        (attempt.agent, attempt.note.replace("\n", "\n  "))
-        for attempt in failed[-REPORTED_FAILURES_MAX:]
-    ]
-    listed = "".join(f"\n- {agent}: {note}" for agent, note in notes if note)
+    listed = ""
+    for attempt in failed[-REPORTED_FAILURES_MAX:]:
+        reason, _, output = attempt.note.partition("\n")
+        if reason:
+            listed += f"\n- {attempt.agent}: {reason}{format_output_for_prompt(output)}"
     return f"\n\nEarlier attempts at this task failed:{listed}" if listed else ""

@@ -5,14 +5,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import clients, prompts
-from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
+from waggle.agents.attempt import (
+    NOTE_CHARS_MAX,
+    REFUSAL_CODES,
+    AttemptRunner,
+    BrokerPool,
+    RaceContext,
+    RaceOptions,
+)
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event
 from waggle.agents.feedback import build_revision_prompt_and_work
@@ -20,6 +27,7 @@ from waggle.agents.instructions import build_instructions
 from waggle.agents.resume import build_resume_prompt_and_work
 from waggle.agents.run_planning import build_next_run_plan
 from waggle.agents.sessions import EarlierWork
+from waggle.agents.submission import DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
@@ -34,11 +42,12 @@ from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.forge import read_revision_runs
 from waggle.state.forge_entries import ForgeRevision
 from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunEnd, list_runs
+from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runner import TestEnvironment
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.background import to_waggle_error
 from waggle.workqueue.cleanup import TASK_DIR_CHARS
 from waggle.workqueue.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.delivery import Delivery, DeliveryContext
@@ -49,7 +58,26 @@ LEASE_S = 900
 """How long a worker keeps a task without renewing its claim."""
 REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
+JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
+"""The pauses after which finished work is judged again if judging it raised an error."""
 _DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+
+
+class NotJudgedError(WaggleError):
+    """An agent's finished work could not be judged. The next worker resumes its run."""
+
+
+class AttemptProgress(Struct, kw_only=True):
+    """How far the agents under one claim have come."""
+
+    working: int
+    """How many of them have not submitted their work."""
+    test_slots: asyncio.Semaphore
+    """Limits how many of the worker's candidates are judged concurrently."""
+    wakeup: asyncio.Event
+    """Set when one of them submits its work."""
+    authors: set[str] = field(default_factory=set)
+    """Their names, as `replica/agent`."""
 
 
 class ClosableBrokers(BrokerPool, Protocol):
@@ -98,21 +126,22 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
     # --- the attempt -----------------------------------------------------------------------
 
-    async def run_attempt(self, plan: AttemptPlan, authors: set[str]) -> None:
-        """Run an agent on a task, test its change, and publish the candidate with its verdict.
-
-        The agent's name in the log is added to `authors` as soon as it is known.
-        """
+    async def run_attempt(self, plan: AttemptPlan, progress: AttemptProgress) -> None:
+        """Run an agent on a task, test its change, and publish the candidate with its verdict."""
         with contextlib.ExitStack() as stack:
             # Prepare before planning the run, because a failed setup is not an attempt at the task.
             await self._hold_environment(plan.base, stack)
             task = find_task(self.space.refresh_view(), plan.task)
-            run = self._find_resumable_run(task, plan) or self._plan_new_run(task, plan)
-            authors.add(f"{self.space.replica}/{run.name}")
+            run = self._find_resumable_run(task, plan, progress.authors)
+            if run is None:
+                run = self._plan_new_run(task, plan)
+            elif run.command != clients.abbreviate_home(plan.agent):
+                plan = replace(plan, agent=run.command)
+            progress.authors.add(f"{self.space.replica}/{run.name}")
             test_env = await self._hold_environment(run.base or plan.base, stack)
             if not is_forge_task(self.space.refresh_view(), task.id):
                 test_env = self.forge_guard.reopen_for_local_task(test_env)
-            await self._run_agent(task, run, plan, test_env)
+            await self._run_agent(task, run, plan, test_env, progress)
 
     async def _hold_environment(self, commit: str, stack: contextlib.ExitStack) -> TestEnvironment:
         """Return the environment of `commit`, which is not removed until `stack` closes."""
@@ -121,7 +150,12 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         return await self.delivery.tests.runner.environments.prepare(commit)
 
     async def _run_agent(
-        self, task: Task, run: Run, plan: AttemptPlan, test_env: TestEnvironment
+        self,
+        task: Task,
+        run: Run,
+        plan: AttemptPlan,
+        test_env: TestEnvironment,
+        progress: AttemptProgress,
     ) -> None:
         base = run.base or plan.base
         brokers = self.open_brokers(task.id)
@@ -137,6 +171,15 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
         delivery = Delivery(self.delivery, task, run, plan)
+        has_submitted = False
+
+        async def publish(submission: Submission) -> DeliveryResult:
+            nonlocal has_submitted
+            has_submitted = True
+            progress.working -= 1
+            progress.wakeup.set()
+            return await self._deliver(delivery, submission, progress.test_slots)
+
         attempt = AttemptRunner(
             self.space,
             task,
@@ -145,7 +188,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             RaceContext(test_env=test_env, brokers=brokers, logins=self.logins),
             self._build_listener(plan, delivery),
             prompt,
-            publish=delivery.publish,
+            publish=publish,
             start_commit=await asyncio.to_thread(
                 self._build_start_commit, base, plan.initial_change
             ),
@@ -155,21 +198,49 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             tree = await attempt.get_or_create_worktree()
             await attempt.execute(tree)
         except asyncio.CancelledError:
-            if not delivery.has_started:  # the signal that stops the worker may have ended it
+            if not has_submitted:  # the signal that stops the worker may have ended it
                 remove_pid_file(attempt.outcome_path)
-            # Its progress is checkpointed, so any free agent can continue from there.
-            end = RunEnd(
-                task=task.id,
-                slot=run.slot,
-                status="stopped",
-                note="its worker stopped",
-                tokens=attempt.conversation.tokens,
-                cost_microusd=attempt.conversation.cost_microusd,
-            )
-            self.space.append(Draft(body=end), attempt.by)
+            self._record_stop(attempt, "its worker stopped")
+            raise
+        except NotJudgedError as error:
+            self._record_stop(attempt, error.message)
             raise
         finally:
             await asyncio.to_thread(brokers.close)
+
+    async def _deliver(
+        self, delivery: Delivery, submission: Submission, test_slots: asyncio.Semaphore
+    ) -> DeliveryResult:
+        """Judge and publish `submission`. Raise NotJudgedError if that keeps raising an error."""
+        delays_s = list(JUDGE_RETRY_DELAYS_S)
+        while True:
+            try:
+                async with test_slots:
+                    return await delivery.publish(submission)
+            except Exception as cause:
+                error = to_waggle_error(cause)
+                if error.code in REFUSAL_CODES:
+                    raise
+                message = f"the agent's work is kept, but could not be judged: {error.message}"
+                if not delays_s:
+                    next_step = f"{error.next_step} The next `waggle work` here judges it again."
+                    raise NotJudgedError(error.code, message, next_step) from cause
+            message += f"; trying again in {delays_s[0]:g} s"
+            self.listen(Event(event="warning", task=delivery.task.id, message=message))
+            await asyncio.sleep(delays_s.pop(0))
+
+    def _record_stop(self, attempt: AttemptRunner, note: str) -> None:
+        """End a run without an outcome. Its work is checkpointed, so any worker can continue."""
+        note = clients.abbreviate_home(note)[:NOTE_CHARS_MAX]
+        end = RunEnd(
+            task=attempt.task.id,
+            slot=attempt.run.slot,
+            status="stopped",
+            note="" if self.space.scan_for_secrets(note, place="note") else note,
+            tokens=attempt.conversation.tokens,
+            cost_microusd=attempt.conversation.cost_microusd,
+        )
+        self.space.append(Draft(body=end), attempt.by)
 
     def _build_prompt(
         self, task: Task, run: Run, plan: AttemptPlan
@@ -214,9 +285,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
         return listen
 
-    async def run_race(self, plans: Sequence[AttemptPlan], authors: set[str]) -> None:
+    async def run_race(self, plans: Sequence[AttemptPlan], progress: AttemptProgress) -> None:
         """Run several agents on a task, and choose the best candidate once all have ended."""
-        attempts = (self.run_attempt(plan, authors) for plan in plans)
+        attempts = (self.run_attempt(plan, progress) for plan in plans)
         outcomes = await asyncio.gather(*attempts, return_exceptions=True)
         db = self.space.refresh_view()
         task = find_task(db, plans[0].task)
@@ -230,35 +301,47 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             replace(task_ballot, candidates=eligible), rule
         ).places[:1]:
             self.space.append(Draft(body=ResultChosen(candidate=ranked.candidate.id)), self.by)
-        for error in outcomes:
-            if isinstance(error, BaseException):
-                raise error
+        errors = [error for error in outcomes if isinstance(error, BaseException)]
+        errors.sort(key=lambda error: not isinstance(error, NotJudgedError))
+        for error in errors[1:]:  # only one can be raised
+            self.listen(Event(event="warning", task=task.id, message=str(error) or repr(error)))
+        if errors:
+            raise errors[0]
 
-    def _find_resumable_run(self, task: Task, plan: AttemptPlan) -> Run | None:
-        """Return a local run that the same agent left unfinished, if it can be resumed.
+    def _find_resumable_run(
+        self, task: Task, plan: AttemptPlan, resumed: Collection[str]
+    ) -> Run | None:
+        """Return an unfinished local run that serves `plan`, apart from those in `resumed`.
 
-        A run can be resumed if its client keeps its conversation, or if it ended without its
-        outcome being recorded.
+        A run that ended without its outcome being recorded needs no agent, so any plan takes it.
+        Otherwise the run must be the same agent's, and its client must keep its conversation.
         """
-        if plan.rebases or plan.joins_agent or plan.answered:
+        if plan.joins_agent or plan.answered:
             return None
         command = clients.abbreviate_home(plan.agent)
         db, local_replica = self.space.refresh_view(), self.space.replica
         revisions = read_revision_runs(db, [local_replica])
+        rebased = {
+            run.slot: run.refits
+            for run in list_worker_runs(db)
+            if (run.task, run.replica) == (task.id, local_replica)
+        }
         for run in reversed(list_runs(db, task.id, local_replica)):
             is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
             if (
-                run.command == command
-                and is_unfinished
-                and revisions.get((task.id, local_replica, run.slot))
-                == _describe_revision(plan, run.slot)
-                and not list_comments_for_run(db, task.id, local_replica, run.slot)
+                not is_unfinished
+                or f"{local_replica}/{run.name}" in resumed
+                or rebased.get(run.slot) != plan.rebases
+                or revisions.get((task.id, local_replica, run.slot))
+                != _describe_revision(plan, run.slot)
+                or list_comments_for_run(db, task.id, local_replica, run.slot)
             ):
-                had_ended = os.path.exists(
-                    self.space.get_run_path(task.id, f"{run.label}.outcome.json")
-                )
-                if had_ended or clients.resolve_logged_spec(run.command).output_format:
-                    return run
+                continue
+            if os.path.exists(self.space.get_run_path(task.id, f"{run.label}.outcome.json")):
+                return run
+            has_conversation = clients.resolve_logged_spec(run.command).output_format
+            if run.command == command and has_conversation and not plan.rebases:
+                return run
         return None
 
     def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:

@@ -1,14 +1,16 @@
-"""Which branch failures still count against a candidate, and which trees run too few tests.
+"""Which branch failures still count against a candidate, and which tests a tree may not lose.
 
-Both are pure functions of the log and the branch, so all devices agree on them.
+All are pure functions of the log and the branch, so all devices agree on them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from waggle.ranking.verdicts import NAMES_MAX
+from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
 from waggle.utils.clock import timestamp_to_millis
 from waggle.workqueue.branch import Branch
 from waggle.workqueue.model import QueuedCandidate, QueueState
@@ -38,6 +40,29 @@ def mark_blamed_candidates(queue_state: QueueState, external_commit: str) -> Que
         for candidate, queued in queue_state.candidates.items()
     }
     return replace(queue_state, candidates=candidates)
+
+
+def list_unreviewed_skips(
+    skipped: Collection[str], candidates: Collection[QueuedCandidate]
+) -> list[str]:
+    """Return the newly `skipped` tests that the review of none of `candidates` covers."""
+    return sorted(
+        name for name in skipped if not any(_covers_skip(queued, name) for queued in candidates)
+    )
+
+
+def _covers_skip(queued: QueuedCandidate, name: str) -> bool:
+    """Return whether `queued` lands only after a review that is shown the test `name`."""
+    verdict = queued.verdict
+    if verdict is None or queued.is_approved_after_blame:
+        return queued.approved
+    if not (queued.approved or verdict.approved_by or verdict.kind == "needs_review"):
+        return False
+    return (
+        name in verdict.changed_expectations
+        or len(verdict.changed_expectations) == NAMES_MAX  # it could not list them all
+        or any(has_reported_tests_in_file(path, name) for path in verdict.edited_tests)
+    )
 
 
 def fail_trees_with_too_few_tests(

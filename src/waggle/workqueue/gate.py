@@ -24,20 +24,24 @@ from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.background import run_in_background
+from waggle.workqueue.bisection import Culprit, TreeToTest, find_next_bisect_step
 from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.landing import HookRejectedError, land_commits
 from waggle.workqueue.loader import read_tree_test_results
 from waggle.workqueue.model import GATE_VERSION, QueueState
 from waggle.workqueue.refs import find_latest_non_queue_commit
-from waggle.workqueue.scheduler import Culprit, TreeToTest, find_next_bisect_step
 from waggle.workqueue.snapshot import Snapshot
 from waggle.workqueue.tree_claims import TreeClaims
-from waggle.workqueue.worker_setup import WorkerContext
+from waggle.workqueue.worker_setup import WorkerContext, WorkerOptions
 
 RETRY_DELAY_S = 30.0
 """The delay before a retry when the tests could not run."""
 BATCH_MAX = 6
 """At most this many candidates wait to be tested together."""
+UNBATCHED_RUNS = 4
+"""Nothing waits once the end time leaves room for fewer test runs than a bisection may need."""
+UNBATCHED_MS_MIN = 120_000
 
 
 class Urgency(Struct, frozen=True, kw_only=True):
@@ -45,6 +49,31 @@ class Urgency(Struct, frozen=True, kw_only=True):
 
     next_may_wait: bool = False
     review_may_wait: bool = False
+
+
+def assess_urgency(
+    snapshot: Snapshot,
+    options: WorkerOptions,
+    now_ms: int,
+    *,
+    expects_candidates: bool,
+    is_judging: bool,
+) -> Urgency:
+    """Let tests of the branch wait for the worker's next candidates, unless that holds others up.
+
+    `expects_candidates` is whether it has work that needs no more of the branch to be tested. A
+    landing or a pull request waits only for a candidate that `is_judging`, not for an agent.
+    """
+    reserve_ms = max(UNBATCHED_RUNS * snapshot.queue.test_duration_ms, UNBATCHED_MS_MIN)
+    is_ending = options.until_ms is not None and options.until_ms - now_ms < reserve_ms
+    if is_ending or not expects_candidates:
+        return Urgency()
+    queue = snapshot.queue
+    tasks = (queue.candidates[item].task for item in snapshot.review_branch.candidates)
+    may_wait = is_judging or not any(queue.tasks[task].is_from_forge for task in tasks)
+    return Urgency(
+        next_may_wait=may_wait and (is_judging or not options.land), review_may_wait=may_wait
+    )
 
 
 def record_hook_rejection(space: LocalSpace, queue: QueueState, error: HookRejectedError) -> bool:
@@ -111,7 +140,7 @@ class BranchTester:
             (previous.tree, previous.ran, previous.failing)
             for previous in self._read_local_checks(snapshot)
         }
-        if self.tests.commands and (check.tree, check.ran, check.failing) not in recorded:
+        if self.tests.branch_commands and (check.tree, check.ran, check.failing) not in recorded:
             self.space.append(Draft(body=check), self.by)
             self._wakeup.set()
         for warning in self.tests.list_baseline_warnings():
@@ -146,7 +175,7 @@ class BranchTester:
             return False
         self.active_job = asyncio.create_task(
             self._land_branch(snapshot, environ)
-            if snapshot.has_passing_tip
+            if snapshot.is_cleared_to_land
             else self._test_tree(snapshot, len(snapshot.tips) - 1)
         )
         return True
@@ -183,9 +212,13 @@ class BranchTester:
     ) -> TreeToTest | Culprit | None:
         """Return the step to take, first testing locally whatever a blame would rely on."""
         trees, shortfalls = snapshot.trees, snapshot.queue.shortfalls
+        # A later candidate can give a tree that has failed before, but with a review of its skips.
+        candidates = snapshot.get_prefix(step.index).candidates
+        newest = max((candidate.at for candidate in candidates), default=0)
         failed_locally = {
             check.tree: bool(check.exit) or check.tree in shortfalls
             for check in self._read_local_checks(snapshot)
+            if not check.exit or check.tree != trees[step.index] or check.at > newest
         }
         if isinstance(step, TreeToTest):
             was_tested_since_snapshot = trees[step.index] in failed_locally
@@ -199,16 +232,14 @@ class BranchTester:
 
     def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
         since_ms = snapshot.queue.failures_since_ms
-        return read_tree_test_results(
-            self.space.refresh_view(), self.tests.digest, [self.space.replica], since_ms
-        )
+        checks = read_tree_test_results(self.space, self.tests.digest, since_ms)
+        return [check for check in checks if check.replica == self.space.replica]
 
     async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
         tree, last = snapshot.trees[index], len(snapshot.tips) - 1
         description = f"{format_count(last, 'candidate')} together"
         if index < last:
             description = f"the first {index} of {description}"
-        renewing = None
         try:
             claims = self._claims
             if self._has_new_result(snapshot, tree) or not await claims.acquire(tree):
@@ -216,18 +247,15 @@ class BranchTester:
             if self._has_new_result(snapshot, tree) or self._has_new_blame(snapshot, index):
                 self._wakeup.set()
                 return
-            renewing = asyncio.create_task(claims.hold(tree))
             self._notify("testing", description)
-            check = await self.tests.run_on_branch(snapshot.target.commit, snapshot.tips[index])
+            with run_in_background(claims.hold(tree)):
+                check = await self.tests.run_on_branch(snapshot.get_prefix(index))
             self.space.append(Draft(body=check), self.by)
             self._wakeup.set()
             self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
         except WaggleError as error:
             self._notify("warning", f"{error.message}. {error.next_step}")
             await asyncio.sleep(RETRY_DELAY_S)
-        finally:
-            if renewing is not None:
-                renewing.cancel()
 
     def _describe_tree_test_result(self, check: TreeCheck) -> str:
         if check.exit:
@@ -238,7 +266,7 @@ class BranchTester:
         if check.fails:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
             return f"no new failures; already failing on the target: {names}"
-        return "all tests pass" if self.tests.commands else "there are no tests to run"
+        return "all tests pass" if self.tests.branch_commands else "there are no tests to run"
 
     @property
     def _claims(self) -> TreeClaims:
@@ -246,11 +274,10 @@ class BranchTester:
 
     def _has_new_result(self, snapshot: Snapshot, tree: str) -> bool:
         """Return whether a tree that had no result in the snapshot has one now."""
-        db, queue = self.space.refresh_view(), snapshot.queue
+        queue = snapshot.queue
         if tree in queue.passing or tree in queue.failing:
             return False
-        trusted = get_trusted_replicas(db, self.space.replica)
-        checks = read_tree_test_results(db, self.tests.digest, trusted, queue.failures_since_ms)
+        checks = read_tree_test_results(self.space, self.tests.digest, queue.failures_since_ms)
         return any(check.tree == tree for check in checks)
 
     def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:

@@ -14,23 +14,22 @@ from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.ranking.verdicts import format_verdict
 from waggle.space import LocalSpace
-from waggle.state.branch import TreeCheck, list_tree_test_results
+from waggle.state.branch import TreeCheck
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
-from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.blame import explain_test_count_shortfall
 from waggle.workqueue.branch import build_candidate_commit
 from waggle.workqueue.invited_review import ReviewRules
-from waggle.workqueue.loader import compute_tests_digest, load_queue_state
-from waggle.workqueue.model import QueuedCandidate, QueueState
+from waggle.workqueue.loader import load_queue_state
+from waggle.workqueue.model import BranchPrefix, QueuedCandidate, QueueState
 from waggle.workqueue.snapshot import Snapshot
 from waggle.workqueue.target import WorkSettings
 from waggle.worktree import commits
 
 _FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
 
-RunTests = Callable[[WorkSettings, str, str, Sequence[str]], TreeCheck]
-"""Given settings, a base, a tip and the candidates between them, tests the tip and logs the run."""
+RunTests = Callable[[WorkSettings, BranchPrefix], TreeCheck]
+"""Tests the tip of some commits with the given settings, and logs the run."""
 
 
 class LandingPlan(Struct, frozen=True, kw_only=True):
@@ -57,16 +56,14 @@ def take_tested_snapshot(
     snapshot = refresh()
     _require_unblocked_branch(snapshot)
     settings = load_settings()
-    if not snapshot.branch.commits or snapshot.has_passing_tip or not settings.tests:
+    if not snapshot.branch.commits or snapshot.is_cleared_to_land or not settings.branch_tests:
         return snapshot
-    _require_tests_passed(
-        run_tests(settings, snapshot.target.commit, snapshot.tip, snapshot.branch.candidates)
-    )
+    _require_tests_passed(run_tests(settings, snapshot.get_prefix(len(snapshot.branch.commits))))
     # A passing run is not enough: the snapshot also compares the number of tests.
     sync()
     fresh = refresh()
     _require_unblocked_branch(fresh)
-    if fresh.has_passing_tip:
+    if fresh.is_cleared_to_land:
         return fresh
     if fresh.tip != snapshot.tip:
         raise WaggleError(
@@ -95,9 +92,15 @@ def plan_and_test_candidate_landing(
     candidates = [*_list_unlanded_dependencies(snapshot.for_review_branch(), candidate), candidate]
     tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
     tree = commits.get_tree_id(repository, tip)
-    if settings.tests and tree not in snapshot.queue.passing:
-        _require_tests_passed(run_tests(settings, base, tip, candidates))
-    queue = load_queue_state(space, settings.tests)
+    if settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree):
+        prefix = BranchPrefix(
+            onto=base,
+            tip=tip,
+            candidates=tuple(snapshot.queue.candidates[item] for item in candidates),
+            has_failed=tree in snapshot.queue.failing,
+        )
+        _require_tests_passed(run_tests(settings, prefix))
+    queue = load_queue_state(space, settings.branch_tests)
     if shortfall := explain_test_count_shortfall(queue, snapshot.trees[0], tree, candidates):
         raise WaggleError(
             "failed",
@@ -106,13 +109,7 @@ def plan_and_test_candidate_landing(
             "A test may shadow another of the same name. Run `waggle work` to have an agent "
             "rebase it.",
         )
-    db = space.refresh_view()
-    checks = list_tree_test_results(
-        db, compute_tests_digest(settings.tests), get_trusted_replicas(db, space.replica)
-    )
-    passed = [check for check in checks if check.tree == tree and not check.exit]
-    already_failing = tuple(dict.fromkeys(name for check in passed for name in check.failing))
-    return LandingPlan(tip=tip, candidates=candidates, already_failing=already_failing)
+    return LandingPlan(tip=tip, candidates=candidates, already_failing=queue.excused.get(tree, ()))
 
 
 def merge_race_candidate(
@@ -125,8 +122,11 @@ def merge_race_candidate(
     settings: WorkSettings,
     run_tests: RunTests,
 ) -> str:
-    """Merge a race's `candidate` onto `head` and return the tip. Retest it if `head` has moved."""
-    queue = load_queue_state(space, settings.tests)
+    """Merge a race's `candidate` onto `head` and return the tip.
+
+    The tip is tested if `head` has moved, or if there are slow tests, which a race does not run.
+    """
+    queue = load_queue_state(space, settings.branch_tests)
     tip = _merge_candidates_onto(queue, repository, head, [candidate])
     winner = queue.candidates[candidate]
     _require_accepted_or_approved(winner)
@@ -139,8 +139,9 @@ def merge_race_candidate(
                 f"nothing landed: candidate {name} needs a review: {sanitize_line(reason, 300)}",
                 f"Read `waggle diff {name}`, run `waggle approve {name}`, then `waggle land`.",
             )
-    if head != race_base and settings.tests:
-        _require_tests_passed(run_tests(settings, head, tip, [candidate]))
+    if settings.slow_tests or (head != race_base and settings.tests):
+        prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
+        _require_tests_passed(run_tests(settings, prefix))
     return tip
 
 

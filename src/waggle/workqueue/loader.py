@@ -48,6 +48,10 @@ from waggle.workqueue.model import (
 )
 
 EARLY_EXIT_MS = 60_000
+FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
+"""How long a test is listed as flaky after it was last reported."""
+DURATION_SAMPLES = 12
+"""The longest of this many recent test runs is taken as the duration of the next one."""
 _NO_CANDIDATES = frozenset[str]()
 _TASK_REVIEW_REASON = "the task requires approval"
 
@@ -59,15 +63,34 @@ def compute_tests_digest(commands: Sequence[str]) -> str:
 
 
 def read_tree_test_results(
-    db: sqlite3.Connection, digest: str, replicas: Collection[str], failures_since_ms: int
+    space: LocalSpace, digest: str, failures_since_ms: int
 ) -> list[TreeTestResult]:
-    """Return what `replicas` recorded about trees, without failures before `failures_since_ms`."""
-    checks = branch.list_tree_test_results(db, digest, replicas)
-    return [
+    """Return the trusted results that count, without failures before `failures_since_ms`."""
+    db = space.refresh_view()
+    checks = branch.list_tree_test_results(db, digest, get_trusted_replicas(db, space.replica))
+    current = [
         check
         for check in checks
         if not check.exit or timestamp_to_millis(check.at) >= failures_since_ms
     ]
+    return resolve_disagreements(current, space.replica)
+
+
+def resolve_disagreements(
+    checks: Sequence[TreeTestResult], local_replica: str
+) -> list[TreeTestResult]:
+    """Return `checks`, which are oldest first, so that each tree has only passes or only failures.
+
+    A failure stands against any number of passes, because a machine can pass by running nothing.
+    Only a later pass here overrules it. A device can also replace its own result.
+    """
+    failing = set[str]()
+    for check in checks:
+        if check.exit:
+            failing.add(check.tree)
+        elif check.replica == local_replica:
+            failing.discard(check.tree)
+    return [check for check in checks if bool(check.exit) == (check.tree in failing)]
 
 
 def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
@@ -86,12 +109,16 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         candidate for candidate in queued_candidates.values() if candidate.is_approved_after_blame
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
-    checks = read_tree_test_results(db, compute_tests_digest(tests), trusted, failures_since_ms)
-    passing = frozenset(intern(item.tree) for item in checks if not item.exit)
+    checks = read_tree_test_results(space, compute_tests_digest(tests), failures_since_ms)
+    passed_on: dict[str, tuple[str, ...]] = {}
     test_counts: dict[str, dict[str, int]] = {}
     for check in checks:
+        tree, replica = intern(check.tree), intern(check.replica)
+        if not check.exit:
+            passed_on[tree] = (*passed_on.get(tree, ()), replica)
         if not check.exit and check.ran is not None:
-            test_counts.setdefault(intern(check.tree), {})[intern(check.replica)] = check.ran
+            test_counts.setdefault(tree, {})[replica] = check.ran
+    invited = filter_enrolled(db, {check.replica for check in checks} - {space.replica})
     attempts = _load_attempts(db, trusted, planned, queued_candidates, records)
     tasks = _load_tasks(
         db,
@@ -114,8 +141,12 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
             )
             for task, task_claims in claims.group_active_claims_by_task(db, now_ms).items()
         },
-        passing=passing,
-        failing=frozenset(item.tree for item in checks if item.exit) - passing,
+        passing=frozenset(passed_on),
+        failing=frozenset(item.tree for item in checks if item.exit),
+        passed_on=passed_on,
+        unconfirmed=frozenset(tree for tree in passed_on if invited.issuperset(passed_on[tree])),
+        flaky_tests=_list_flaky_tests(checks, queued_candidates.values(), now_ms),
+        test_duration_ms=max((item.duration_ms for item in checks[-DURATION_SAMPLES:]), default=0),
         failures_since_ms=failures_since_ms,
         test_counts=test_counts,
         excused={
@@ -124,6 +155,20 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(db),
     )
+
+
+def _list_flaky_tests(
+    checks: Iterable[TreeTestResult], queued: Iterable[QueuedCandidate], now_ms: int
+) -> tuple[str, ...]:
+    reports = [(check.at, check.flaky) for check in checks]
+    reports += [(item.at, item.verdict.flaky_tests) for item in queued if item.verdict]
+    recent = (
+        (at, name)
+        for at, names in reports
+        for name in names
+        if now_ms - timestamp_to_millis(at) < FLAKY_REPORT_MS
+    )
+    return tuple(dict.fromkeys(name for _, name in sorted(recent, reverse=True)))
 
 
 def _list_failure_names(check: TreeTestResult) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from waggle.utils.ids import get_writer_name
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
 """The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
-GATE_VERSION = 2
+GATE_VERSION = 3
 """The version of the rules for accepting a tree. Test results of other versions are ignored."""
 NEWER_GATE = "it needs a newer version of waggle"
 """The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
@@ -233,6 +233,18 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     feedback: tuple[ForgeFeedback, ...] = ()
 
 
+class BranchPrefix(Struct, frozen=True, kw_only=True):
+    """Commits on top of the target whose last tree is to be tested."""
+
+    onto: str
+    tip: str
+    candidates: tuple[QueuedCandidate, ...]
+    revert: str | None = None
+    """The first commit, if it reverts landed candidates."""
+    has_failed: bool = False
+    """Whether the tree has failed on some device, so that an earlier pass is no answer."""
+
+
 class ClaimHolder(Struct, frozen=True):
     """Who has claimed a task, and until when."""
 
@@ -266,7 +278,15 @@ class QueueState(Struct, frozen=True, kw_only=True):
     passing: frozenset[str] = frozenset()
     """Trees that passed the tests."""
     failing: frozenset[str] = frozenset()
-    """Trees that failed the tests and did not pass them on any device."""
+    """Trees that failed the tests on some device, and have not passed them here since."""
+    passed_on: Mapping[str, tuple[str, ...]] = {}
+    """The devices on which each passing tree passed."""
+    unconfirmed: frozenset[str] = frozenset()
+    """Passing trees that only invited workers have tested. They must pass here to land."""
+    flaky_tests: tuple[str, ...] = ()
+    """The tests that were recently reported as flaky, latest first."""
+    test_duration_ms: int = 0
+    """How long a test of the branch is expected to take."""
     failures_since_ms: int = 0
     """Earlier failures are ignored, because the operator then approved a blamed candidate."""
     test_counts: Mapping[str, Mapping[str, int]] = {}
@@ -279,3 +299,7 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The outstanding feedback on each candidate that has any."""
     paused: str | None = None
     """The reason that the operator paused all work, or None if it is not paused."""
+
+    def is_cleared_to_land(self, tree: str) -> bool:
+        """Return whether `tree` may land from this device without another test run."""
+        return tree in self.passing and tree not in self.unconfirmed

@@ -7,7 +7,7 @@ entries. Times are arguments, so a whole queue run can be simulated instantly.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
@@ -69,6 +69,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """A candidate that cannot be merged and that no agent has tried to rebase."""
     is_revision: bool = False
     """Whether its next attempt revises `candidate` in response to feedback."""
+    shares_target_failure: bool = False
+    """Whether it has failed only as the target does, and so is retried once that changes."""
 
     @property
     def is_retry(self) -> bool:
@@ -255,20 +257,14 @@ def _compute_unblocked_task_state(
         (queue_state.candidates[item] for item in candidate_ids if item in branch.excluded),
         key=_get_publish_time,
     )
-    if (
-        excluded
-        and excluded[-1].repeats
-        and excluded[-1].breaks
-        and excluded[-1].at > task.edited_at
-    ):
-        reason = f"rebasing gave the same change, and {branch.excluded[excluded[-1].id]}"
-        return ScheduledTask(task=task.id, state="failed", reason=reason, failures=failures)
+    last = max(failed, key=lambda item: item.ended_ms, default=None)
+    if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
+        return replace(futile, failures=failures)
     to_rebase = (
         _find_candidate_to_rebase(queue_state, branch, attempts, candidate_ids)
         if conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
         else None
     )
-    last = max(failed, key=lambda item: item.ended_ms, default=None)
     reason = (
         _strip_test_output_from_note(last.note)
         if last
@@ -288,6 +284,31 @@ def _compute_unblocked_task_state(
         failures=failures,
         candidate_to_rebase=to_rebase,
     )
+
+
+def _fail_if_retry_is_futile(
+    queue_state: QueueState,
+    branch: Branch,
+    task: QueuedTask,
+    last_failure: Attempt | None,
+    excluded: Sequence[QueuedCandidate],
+) -> ScheduledTask | None:
+    """Return `task` as failed if another attempt would only repeat the last one's failure."""
+    if (
+        excluded
+        and excluded[-1].repeats
+        and excluded[-1].breaks
+        and excluded[-1].at > task.edited_at
+    ):
+        reason = f"rebasing gave the same change, and {branch.excluded[excluded[-1].id]}"
+        return ScheduledTask(task=task.id, state="failed", reason=reason)
+    tried = queue_state.candidates.get(last_failure.candidate or "") if last_failure else None
+    if tried is None or tried.verdict is None or not tried.verdict.shares_target_failure:
+        return None
+    if tried.base != branch.onto or branch.commits:  # either may have fixed the target
+        return None
+    reason = f"{tried.verdict.reason}; the target fails too, so it is retried once that changes"
+    return ScheduledTask(task=task.id, state="failed", reason=reason, shares_target_failure=True)
 
 
 def _compute_retry_time_ms(failed: Sequence[Attempt], attempts: Sequence[Attempt]) -> int:
@@ -526,72 +547,3 @@ def get_vendor_backoffs(attempts: Iterable[Attempt], replica: str, now_ms: int) 
         else:
             backoffs.pop(attempt.vendor, None)
     return {vendor: until for vendor, until in backoffs.items() if until > now_ms}
-
-
-# --- testing the branch --------------------------------------------------------------------------
-
-
-class TreeToTest(Struct, frozen=True):
-    """The index of the branch's tree to test next. 0 is the target's tree."""
-
-    index: int
-
-
-class Culprit(Struct, frozen=True):
-    """The index of the first commit at which the branch's tests fail. 1 is the first commit."""
-
-    index: int
-
-
-def find_next_bisect_step(
-    trees: Sequence[str], queue_state: QueueState, busy: Collection[str] = ()
-) -> TreeToTest | Culprit | None:
-    """Return the next tree to test or the culprit, or None if the tip passes.
-
-    `trees` are the target's tree and the tree after each commit. `busy` are the trees that other
-    devices are testing, so the most informative other tree is chosen. A failing prefix is bisected
-    before the tip is tested, because candidates arrive faster than tests run and the tip would
-    always be new.
-    """
-    last = len(trees) - 1
-    low = max((n for n in range(last + 1) if trees[n] in queue_state.passing), default=-1)
-    if low == last:
-        return None
-    high = min(
-        (n for n in range(low + 1, last + 1) if trees[n] in queue_state.failing), default=None
-    )
-    if high is None:
-        return TreeToTest(last)
-    if low < 0:
-        return TreeToTest(0) if high else Culprit(0)
-    if high - low == 1:
-        return Culprit(high)
-    anchors = [low, high, *(n for n in range(low + 1, high) if trees[n] in busy)]
-    return TreeToTest(
-        max(range(low + 1, high), key=lambda n: min(abs(n - anchor) for anchor in anchors))
-    )
-
-
-def find_base_index(
-    trees: Sequence[str], branch: Branch, queue_state: QueueState, task: QueuedTask | None
-) -> int | None:
-    """Return the length of the longest passing prefix that contains the task's dependencies.
-
-    Return None if more of the branch must be tested first. The prefix never contains a change that
-    is being reverted. If an earlier candidate of the task conflicted, it includes the conflicting
-    commit, because the next candidate would otherwise conflict too.
-    """
-    required = {
-        branch.candidate_by_task[item]
-        for item in (task.depends if task else ())
-        if branch.candidate_by_task.get(item)
-    }
-    lowest = max(1 if branch.reverted else 0, branch.rebase_depths.get(task.id, 0) if task else 0)
-    candidates = [item.candidate for item in branch.commits]
-    required &= {*candidates}  # the others are already in the target
-    for index in range(len(trees) - 1, lowest - 1, -1):
-        if not required <= {*candidates[:index]}:
-            return None
-        if trees[index] in queue_state.passing:
-            return index
-    return None

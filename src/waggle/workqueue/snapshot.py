@@ -17,7 +17,7 @@ from waggle.workqueue.blame import fail_trees_with_too_few_tests, mark_blamed_ca
 from waggle.workqueue.branch import Branch, parse_landed_candidates
 from waggle.workqueue.invited_review import build_checked_branches
 from waggle.workqueue.loader import load_queue_state
-from waggle.workqueue.model import QueueState
+from waggle.workqueue.model import BranchPrefix, QueueState
 from waggle.workqueue.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.target import Target
 from waggle.worktree import commits
@@ -66,6 +66,22 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     def has_passing_tip(self) -> bool:
         """Whether the tip of the branch has passed the tests."""
         return self.trees[-1] in self.queue.passing
+
+    @property
+    def is_cleared_to_land(self) -> bool:
+        """Whether the tip of the branch may land from this device without another test run."""
+        return self.queue.is_cleared_to_land(self.trees[-1])
+
+    def get_prefix(self, length: int) -> BranchPrefix:
+        """Return the first `length` commits of the branch."""
+        placed = [commit.candidate for commit in self.branch.commits[:length]]
+        return BranchPrefix(
+            onto=self.target.commit,
+            tip=self.tips[length],
+            candidates=tuple(self.queue.candidates[item] for item in placed if item),
+            revert=self.tips[1] if None in placed else None,
+            has_failed=self.trees[length] in self.queue.failing,
+        )
 
 
 def take_snapshot(
@@ -219,6 +235,9 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
         unfit=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         already_failing=snapshot.already_failing,
+        tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
+        needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
+        flaky_tests=snapshot.queue.flaky_tests,
         tasks={
             task: status_cache.CachedTask(
                 state=scheduled.state,

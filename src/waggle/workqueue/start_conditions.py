@@ -21,6 +21,8 @@ from waggle.workqueue.worker_setup import WorkerOptions
 
 DISK_BYTES_MIN = 10**9
 """No agent starts if less disk space than this is free."""
+SHARED_FAILURES_MAX = 2
+"""No more agents start once this many of a worker's tasks have failed only as the target does."""
 
 
 class StartConditions(Struct, frozen=True):
@@ -35,6 +37,8 @@ class StartConditions(Struct, frozen=True):
     """Whether the worker's sandbox is restricted as tasks from a forge require."""
     taken: Collection[str] = ()
     """The tasks that count towards the worker's `max_tasks`."""
+    unjudged: Collection[str] = ()
+    """The tasks whose finished work the worker could not judge."""
 
     def explain_start_blocked(self, snapshot: Snapshot) -> str:
         """Return why no agent may start now, or "" if they may."""
@@ -58,13 +62,29 @@ class StartConditions(Struct, frozen=True):
             return "the budget is used up; see `waggle cost` for details"
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
             return "this disk has less than 1 GB free"
-        return ""
+        return self.explain_target_failure(snapshot)
+
+    def explain_target_failure(self, snapshot: Snapshot) -> str:
+        """Return why the target's own failure stops the worker, or "" if it does not."""
+        tasks = (snapshot.tasks[task] for task in self.taken if task in snapshot.tasks)
+        count, name = sum(task.shares_target_failure for task in tasks), snapshot.target.name
+        if count < SHARED_FAILURES_MAX:
+            return ""
+        return (
+            f"{count} tasks have failed only because {name} fails its own tests, so no more agents "
+            f"start; fix {name}, or add a task that does with `waggle task add TITLE --priority 1` "
+            "and run `waggle work` again"
+        )
 
     def may_take_task(self, task: QueuedTask) -> bool:
         """Return whether a task is trusted, has the requested labels and is within the limits."""
         if self.has_taken_enough() and task.id not in self.taken:
             return False
-        if not task.is_trusted or not {*self.options.labels} <= {*task.labels}:
+        if (
+            task.id in self.unjudged
+            or not task.is_trusted
+            or not {*self.options.labels} <= {*task.labels}
+        ):
             return False
         if task.is_from_forge and not self.allows_forge_tasks:
             return False

@@ -5,8 +5,9 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.workqueue.bisection import find_base_index
 from waggle.workqueue.merge_order import list_prerequisites
-from waggle.workqueue.scheduler import ScheduledTask, find_base_index, get_task_sort_key
+from waggle.workqueue.scheduler import ScheduledTask, get_task_sort_key
 from waggle.workqueue.snapshot import Snapshot
 
 

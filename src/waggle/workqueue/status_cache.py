@@ -43,6 +43,11 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     stuck: str = ""
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the branch and are excused because the target fails them too."""
+    tested_on: tuple[str, ...] = ()
+    """The devices on which the tip passed."""
+    needs_local_test: bool = False
+    """Whether all of them are invited workers."""
+    flaky_tests: tuple[str, ...] = ()
     tasks: Mapping[str, CachedTask] = {}
 
 

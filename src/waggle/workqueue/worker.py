@@ -10,11 +10,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
-from collections.abc import Sequence
 from functools import partial
 from itertools import islice
-
-from msgspec import Struct
 
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
@@ -24,13 +21,14 @@ from waggle.utils.text import format_local_time, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue import checkpoint_sync, cleanup
 from waggle.workqueue.attempt_planner import AttemptPlanner
-from waggle.workqueue.attempts import LEASE_S, AttemptContext
+from waggle.workqueue.attempts import LEASE_S
 from waggle.workqueue.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.companion import CompanionRunner
 from waggle.workqueue.decision_log import log_attempt_start, log_waiting_tasks
-from waggle.workqueue.gate import BranchTester, Urgency
-from waggle.workqueue.model import Attempt, AttemptPlan, QueuedTask
+from waggle.workqueue.gate import BranchTester, Urgency, assess_urgency
+from waggle.workqueue.model import Attempt, QueuedTask
 from waggle.workqueue.obsolete_attempts import explain_obsolete_attempt
+from waggle.workqueue.running_attempts import RunningAttempts
 from waggle.workqueue.scheduler import (
     JOIN_DELAY_MS,
     ScheduledTask,
@@ -46,21 +44,10 @@ from waggle.workqueue.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
 
-ERRORS_MAX = 3
-"""The worker stops when this many attempts at a task in a row cannot be run or judged."""
-ERROR_PAUSE_S = 30.0
-
-
-class RunningAttempt(Struct):
-    """An attempt that is running on this worker."""
-
-    job: asyncio.Task[None]
-    plan: AttemptPlan
-    authors: set[str]
-    """The agents that are working on it, as `replica/agent`."""
-    attempts: AttemptContext
-    """The context that it was started with. The target's policy may have changed since."""
-    stopped: bool = False
+CLOSING_RUNS = 2
+"""Agents stop this many test runs before the end time: the one in progress, and that of the tip."""
+CLOSING_MARGIN_MS = 5000
+"""The time that those runs need beyond their commands, for checkouts and syncing."""
 
 
 class Worker:
@@ -72,9 +59,8 @@ class Worker:
         self.context = context
         self.options = config.options
         self.attempts = attempts
-        self.running: dict[str, RunningAttempt] = {}
-        """The running attempts, keyed by claim id."""
         self.wakeup = asyncio.Event()
+        self.running = RunningAttempts(context, config.options, self.wakeup)
         self.started = 0
         self.branch_tester = BranchTester(
             attempts.space, attempts.by, config.tests, context, self._notify, self.wakeup
@@ -83,8 +69,6 @@ class Worker:
         self._checkpoints = CheckpointPusher(context)
         self._taken: set[str] = set()
         """The tasks that it has started and not lost to another worker."""
-        self._reserved: set[str] = set()
-        self._is_stopping = False
         self._spread = 1
         """The next task is chosen at random among this many, to avoid the workers it lost to."""
         self._policy_commit = onto
@@ -95,8 +79,6 @@ class Worker:
         self._reported_retries: set[tuple[str, int]] = set()
         self._reported_block_reason = ""
         """The last reported reason that no agents start."""
-        self._errors: dict[str, list[WaggleError]] = {}
-        """Why the latest attempts at each task could not be run or judged."""
         self._claims = ClaimOrder(attempts.space, self._writer_id, context.now_ms)
         self._companion = CompanionRunner(context, self.wakeup)
         self._snapshot_space = context.open_space()
@@ -110,7 +92,7 @@ class Worker:
             snapshot, pause_s = await self._refresh_and_reload_config()
             self._report_race_tasks(snapshot)
             while not self._should_exit(snapshot):
-                self._raise_repeated_error()
+                self.running.raise_fatal_error()
                 await self._remove_old_environments(snapshot)
                 if self.options.land or not self._has_finished_its_tasks(snapshot):
                     push_environ = self.context.environ if self.options.land else None
@@ -124,14 +106,14 @@ class Worker:
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
                 pause_s = self._companion.clamp_to_next_round(pause_s)
                 with contextlib.suppress(TimeoutError):  # others may have written by then
-                    async with asyncio.timeout(self._clamp_to_end_time(pause_s)):
+                    async with asyncio.timeout(self._clamp_to_end_time(snapshot, pause_s)):
                         await self.wakeup.wait()
                 self.wakeup.clear()  # later events may be missing from the next snapshot
                 self._companion.collect_finished_round()
                 snapshot, pause_s = await self._refresh_and_reload_config()
             return await self._finish()
         except asyncio.CancelledError:
-            self._is_stopping = True
+            self.running.keeps_reservations = True
             self._companion.abandon_round()
             raise
         finally:
@@ -140,8 +122,9 @@ class Worker:
             await self._companion.wait_for_round()
 
     async def _finish(self) -> WorkerSummary:
-        for attempt in self.running.values():
-            self._stop_attempt(attempt, "the end time was reached")
+        for attempt in self.running:
+            if not attempt.stopped:
+                self.running.stop(attempt, "the end time was reached")
         await self._cancel_running_jobs()
         if self.started:
             self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
@@ -151,13 +134,16 @@ class Worker:
         is_pushed = await asyncio.to_thread(self.context.sign_off) or not self.started
         await asyncio.to_thread(self._remove_finished_task_dirs, snapshot)
         await self._remove_old_environments(snapshot)
+        self.running.raise_fatal_error(is_exiting=True)
         self._raise_if_forge_tasks_were_refused(snapshot)
+        conditions = self._conditions
+        has_refused = not self.started or conditions.explain_target_failure(snapshot)
         return WorkerSummary(
             snapshot=snapshot,
             started=self.started,
             landed=tuple(self.branch_tester.landed),
             not_landed=self.branch_tester.get_landing_refusal(snapshot.for_landing()),
-            not_started=None if self.started else self._conditions.explain_refused_work(snapshot),
+            not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             is_pushed=is_pushed,
         )
 
@@ -167,13 +153,7 @@ class Worker:
 
     def release_reservations(self) -> None:
         """Release the reservations in the ledger that stopped attempts have left."""
-        for task in sorted(self._reserved):
-            self.context.unreserve(task)
-
-    def _raise_repeated_error(self) -> None:
-        for errors in self._errors.values():
-            if len(errors) >= ERRORS_MAX:
-                raise errors[-1]
+        self.running.release_reservations()
 
     def _raise_if_forge_tasks_were_refused(self, snapshot: Snapshot) -> None:
         refusal = self.attempts.forge_guard.refusal
@@ -190,19 +170,28 @@ class Worker:
         for claim in stale:
             self.attempts.release_claim(claim.id)
 
-    def _clamp_to_end_time(self, pause_s: float) -> float:
-        """Shorten a pause so that it ends no later than this worker's end time."""
-        end_ms = self.options.until_ms
+    def _clamp_to_end_time(self, snapshot: Snapshot, pause_s: float) -> float:
+        """Shorten a pause so that it ends when the agents, or else the worker, must stop."""
+        is_closing = self._explain_closing(snapshot)
+        end_ms = self.options.until_ms if is_closing else self._get_closing_time_ms(snapshot)
         remaining_s = pause_s if end_ms is None else (end_ms - self.context.now_ms()) / 1000
         return max(0.0, min(pause_s, remaining_s))
 
-    def _stop_attempt(self, attempt: RunningAttempt, reason: str) -> None:
-        self._notify("stopped", f"{reason}; its progress is saved", attempt.plan.task)
-        attempt.stopped = True
-        attempt.job.cancel()
+    def _get_closing_time_ms(self, snapshot: Snapshot) -> int | None:
+        """Return when the agents must stop so that the branch is tested by the end time."""
+        end_ms = self.options.until_ms
+        if end_ms is None or not self.options.tests:
+            return end_ms
+        return end_ms - CLOSING_RUNS * snapshot.queue.test_duration_ms - CLOSING_MARGIN_MS
+
+    def _explain_closing(self, snapshot: Snapshot) -> str:
+        """Return why no agent runs this close to the end time, or "" if there is time left."""
+        closing_ms = self._get_closing_time_ms(snapshot)
+        is_closing = closing_ms is not None and self.context.now_ms() >= closing_ms
+        return "the time until the end is reserved for testing the branch" if is_closing else ""
 
     def _remove_finished_task_dirs(self, snapshot: Snapshot) -> None:
-        busy = self._list_running_tasks()
+        busy = self.running.list_tasks()
         finished = [
             task
             for task, scheduled in snapshot.tasks.items()
@@ -213,9 +202,7 @@ class Worker:
     async def _remove_old_environments(self, snapshot: Snapshot) -> None:
         """Delete the environments of trees that nothing will use again, while no tests run."""
         attempts = self.attempts
-        has_mixed_configs = any(
-            attempt.attempts is not attempts for attempt in self.running.values()
-        )
+        has_mixed_configs = any(attempt.attempts is not attempts for attempt in self.running)
         if (
             self.branch_tester.is_idle
             and not attempts.delivery.publishing
@@ -228,24 +215,22 @@ class Worker:
 
     def _assess_branch_test_urgency(self, snapshot: Snapshot) -> Urgency:
         """Let branch tests wait for candidates that are about to arrive, to test them together."""
-        if self.attempts.delivery.under_test:
-            return Urgency(next_may_wait=True, review_may_wait=True)
-        ready = list_startable_tasks(
-            snapshot.queue, self._list_eligible_tasks(snapshot), self.context.now_ms()
+        now_ms = self.context.now_ms()
+        ready = list_startable_tasks(snapshot.queue, self._list_eligible_tasks(snapshot), now_ms)
+        if self._waits_for_verdicts or not all(find_start_point(snapshot, task) for task in ready):
+            return Urgency()
+        will_start = ready and not self._reported_block_reason
+        return assess_urgency(
+            snapshot,
+            self.options,
+            now_ms,
+            expects_candidates=bool(self.running or will_start),
+            is_judging=len(self.running.list_working()) < len(self.running),
         )
-        is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
-        # A worker without an end time tests `waggle/review` before it exits.
-        can_test_later = bool(self.running) and self.options.until_ms is None
-        return Urgency(review_may_wait=can_test_later and not is_blocking)
 
     async def _cancel_running_jobs(self) -> None:
         """Cancel all attempts and branch tests. The agents' progress is saved."""
-        jobs = [attempt.job for attempt in self.running.values()]
-        for attempt in self.running.values():
-            if not attempt.stopped:  # a second cancellation would interrupt its cleanup
-                attempt.stopped = attempt.job.cancel()
-        if jobs:
-            await asyncio.wait(jobs)
+        await self.running.cancel_all()
         await self.branch_tester.stop()
 
     # --- refreshing ------------------------------------------------------------------------------
@@ -312,8 +297,11 @@ class Worker:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:
             return True  # the next worker or `land` tests the branch
-        may_start = (
-            not has_finished and not self._policy_error and not self._conditions.is_budget_spent()
+        may_start = not (
+            has_finished
+            or self._policy_error
+            or self._conditions.is_budget_spent()
+            or self._conditions.explain_target_failure(snapshot)
         )
         if may_start and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
             return False
@@ -352,32 +340,43 @@ class Worker:
             self._policy_error,
             self.attempts.forge_guard.is_engaged,
             self._taken,
+            self.running.unjudged,
         )
+
+    @property
+    def _waits_for_verdicts(self) -> bool:
+        """Whether every task depends on one that fixes the target, so that none starts ahead."""
+        return self.branch_tester.tests.has_unexcused_failures()
+
+    def _has_free_slot(self) -> bool:
+        jobs = self.options.jobs
+        return self.running.has_free_slot(jobs, waits_for_verdicts=self._waits_for_verdicts)
 
     async def _start_agents(self, snapshot: Snapshot) -> None:
         """Start agents while there are free job slots and ready tasks."""
         blocked = self._conditions.explain_start_blocked(snapshot)
         reason = blocked or self._conditions.explain_usage_limit(snapshot.queue)
         if not blocked and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
+            reason = self._explain_closing(snapshot) or reason
             postpone_sleep()  # work continues after a usage limit or another worker's task
-        is_full = len(self.running) >= self.options.jobs
-        blocker = reason or ("all job slots are in use" if is_full else "")
+        blocker = reason or ("" if self._has_free_slot() else "all job slots are in use")
         log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self._conditions.may_take_task)
         if reason != self._reported_block_reason:
             self._reported_block_reason = reason
             self._notify("warning" if reason else "going_on", reason or "agents can start again")
+            self.wakeup.set()  # a test of the branch may be waiting for those agents
         if reason:
             return
-        joined = [attempt for attempt in self.running.values() if attempt.plan.joins_agent]
-        if len(self.running) >= self.options.jobs and not joined:
+        joined = [attempt for attempt in self.running.list_working() if attempt.plan.joins_agent]
+        if not self._has_free_slot() and not joined:
             return
         tried: set[str] = set()
         while self._conditions.list_available_agents(snapshot.queue) and (
             scheduled := self._find_next_task(snapshot, tried)
         ):
-            if len(self.running) >= self.options.jobs:
-                if joined and not any(attempt.stopped for attempt in self.running.values()):
-                    self._stop_attempt(joined[-1], "another task needs the agent")
+            if not self._has_free_slot():
+                if joined and not any(attempt.stopped for attempt in self.running):
+                    self.running.stop(joined[-1], "another task needs the agent")
                 return
             tried.add(scheduled.task)
             snapshot = await self._claim_and_start(snapshot.queue.tasks[scheduled.task], scheduled)
@@ -397,7 +396,7 @@ class Worker:
         ready = list_startable_tasks(
             snapshot.queue, self._list_eligible_tasks(snapshot), self.context.now_ms()
         )
-        skipped = tried | self._list_running_tasks()
+        skipped = tried | self.running.list_tasks()
         fresh = (task for task in ready if task.task not in skipped)
         first = list(islice(filter(partial(find_start_point, snapshot), fresh), self._spread))
         priorities = [snapshot.queue.tasks[task.task].priority for task in first]
@@ -421,7 +420,12 @@ class Worker:
             joinable_tasks = list_joinable_tasks(
                 queue_state, states, self.context.now_ms(), self.options.until_ms
             )
-            joinable_tasks = [task for task in joinable_tasks if find_start_point(snapshot, task)]
+            judged = {item.plan.task for item in self.running if not item.progress.working}
+            joinable_tasks = [
+                task
+                for task in joinable_tasks
+                if task.task not in judged and find_start_point(snapshot, task)
+            ]
             if not joinable_tasks:
                 return
             scheduled = self.planner.choose_random_element(joinable_tasks)
@@ -465,7 +469,7 @@ class Worker:
                 )
                 != task.id
             )
-            or (joined_attempt is None and not await self._reserve_task(task.id))
+            or (joined_attempt is None and not await self.running.reserve(task.id))
         ):
             self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
             self.attempts.release_claim(claim)
@@ -478,7 +482,7 @@ class Worker:
             for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
                 fetch = checkpoint_sync.fetch_checkpoint
                 await asyncio.to_thread(fetch, space, remote, attempt, self.context.environ)
-        busy = [item.plan.agent for item in self.running.values()]
+        busy = [item.plan.agent for item in self.running.list_working()]
         plan = self.planner.plan_attempt(
             snapshot, scheduled, start, available, busy, joined_attempt
         )
@@ -488,9 +492,7 @@ class Worker:
             else []
         )
         log_attempt_start(plans or [plan], start)
-        authors = set[str]()
-        job = asyncio.create_task(self._run_claimed_attempts(plans or [plan], claim, authors))
-        self.running[claim] = RunningAttempt(job, plan, authors, self.attempts)
+        self.running.start(self.attempts, plans or [plan], claim)
         self.started += max(1, len(plans))
         return snapshot
 
@@ -510,48 +512,17 @@ class Worker:
             self.wakeup.set()
         return snapshot, turn == "go"
 
-    async def _reserve_task(self, task: str) -> bool:
-        self._reserved.add(task)  # first, because the call may outlive a cancellation
-        return await asyncio.to_thread(self.context.reserve, task)
-
-    async def _run_claimed_attempts(
-        self, plans: Sequence[AttemptPlan], claim: str, authors: set[str]
-    ) -> None:
-        renewing, task = asyncio.create_task(self.attempts.keep_claim_alive(claim)), plans[0].task
-        try:
-            if len(plans) > 1:
-                await self.attempts.run_race(plans, authors)
-            else:
-                await self.attempts.run_attempt(plans[0], authors)
-            self._errors.pop(task, None)
-        except WaggleError as error:
-            self._notify("warning", f"{error.message}. {error.next_step}", task)
-            errors = self._errors.setdefault(task, [])
-            errors.append(error)
-            if len(errors) < ERRORS_MAX:  # the network may recover
-                await asyncio.sleep(ERROR_PAUSE_S * len(errors) ** 2)
-        finally:
-            renewing.cancel()
-            self.attempts.release_claim(claim)
-            if not plans[0].joins_agent and not self._is_stopping:
-                await asyncio.shield(asyncio.to_thread(self.context.unreserve, task))
-                self._reserved.discard(task)
-            self.running.pop(claim, None)
-            self.wakeup.set()
-
-    def _list_running_tasks(self) -> set[str]:
-        """Return the tasks that this worker's agents are working on."""
-        return {attempt.plan.task for attempt in self.running.values()}
-
     def _stop_obsolete_attempts(self, snapshot: Snapshot) -> None:
-        """Stop agents whose task was finished or dropped, or whose dependencies have changed."""
-        for attempt in self.running.values():
+        """Stop the attempts whose candidates are no longer needed, or would come too late."""
+        closing = self._explain_closing(snapshot)
+        for attempt in self.running:
             plan, replica = attempt.plan, self.attempts.space.replica
             if not attempt.stopped and (
-                reason := explain_obsolete_attempt(snapshot, plan, attempt.authors, replica)
+                reason := closing
+                or explain_obsolete_attempt(snapshot, plan, attempt.progress.authors, replica)
             ):
                 self._taken.discard(plan.task)
-                self._stop_attempt(attempt, reason)
+                self.running.stop(attempt, reason)
 
     # --- reporting -------------------------------------------------------------------------------
 

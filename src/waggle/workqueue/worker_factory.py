@@ -142,7 +142,7 @@ class WorkerFactory:
                 self._anchor_paths(agent, target_commit) for agent in effective_policy.agents
             ),
             onto=arguments.settings.onto,
-            tests=config.settings.commands,
+            tests=tests.branch_commands,
             jobs=arguments.jobs or len(effective_policy.agents),
             race=arguments.race,
             joins=arguments.joins,

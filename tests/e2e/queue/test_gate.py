@@ -15,7 +15,7 @@ from tests.e2e.queue.test_work import AGENT, QueueProject
 
 from waggle.errors import EXIT_FAILED
 from waggle.testrunner.suite_runner import TIMINGS
-from waggle.workqueue import loader, scheduler, worker
+from waggle.workqueue import loader, running_attempts, scheduler
 from waggle.workqueue.model import NEWER_GATE
 
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
@@ -79,7 +79,7 @@ def test_honest_changes_land_in_written_order_with_their_verdicts(project: Proje
     double = write_test("self.assertEqual(app.double(2), 4)", "double")
     project.change({"app.py": f"{APP}# TODO: add double()\n"})
     project.change(
-        {"app.py": f"{APP}def double(x):\n    return 2 * x\n", "tests/test_2.py": double}
+        {"app.py": f"def double(x):\n    return 2 * x\n{APP}", "tests/test_2.py": double}
     )
     project.change({"other.py": "VALUE = 1\n"})
     project.change({"tests/test_app.py": None, "tests/test_moved.py": write_test(CHECK)})
@@ -87,7 +87,7 @@ def test_honest_changes_land_in_written_order_with_their_verdicts(project: Proje
     assert (branch["counts"], branch["tested"]) == ({"done": 4}, True)
     assert project.list_kinds() == ["no_code_change", "verified", "unverified", "no_code_change"]
     assert "test_double" in project.list_verdicts()[1]["proving_tests"][0]
-    assert "branch" not in project.list_test_runs(), "each candidate's own tree is the next tip"
+    assert project.list_test_runs().count("branch") == 1, "they are tested together"
 
 
 def test_a_line_with_a_dependency_keeps_its_place_in_an_imported_list(project: Project) -> None:
@@ -326,7 +326,7 @@ def test_each_tree_is_tested_with_its_own_dependencies(project: Project) -> None
 def test_setup_that_keeps_failing_stops_the_worker_and_uses_no_attempt(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(worker, "ERROR_PAUSE_S", 0)
+    monkeypatch.setattr(running_attempts, "ERROR_PAUSE_S", 0)
     setup = ("--setup", f"test ! -e {project.marks}/offline")
     project.run_queue(*setup)
     shutil.rmtree(project.worktrees)

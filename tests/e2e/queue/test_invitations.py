@@ -402,3 +402,23 @@ def test_shard_keeps_logs_and_checkpoints_off_the_projects_remote(fleet: Fleet) 
     fleet.json("land")
     assert [fleet.content("origin/main", name) for name in "ab"] == ["x", "x"]
     assert "refs/waggle" not in fleet.git("ls-remote", "origin")
+
+
+@pytest.mark.parametrize("is_worker", [False, True])
+def test_a_tree_that_only_an_invited_worker_passed_is_tested_before_it_lands(
+    fleet: Fleet, *, is_worker: bool
+) -> None:
+    test = 'test ! -e bad.md -o "${BROKEN_RUNNER:-}" = yes'
+    fleet.commit({".waggle.toml": f"tests = ['{test}']\n"})
+    fleet.git("push", "-q", "origin", "main")
+    secret = fleet.invite()
+    fleet.add_task("open('bad.md', 'w').write('x')")
+    command = ("work", "--agent", fleet.agent, "--no-box")
+    variables = {"WAGGLE_INVITE": secret, "BROKEN_RUNNER": "yes"}
+    clone = fleet.clone("worker")
+    assert fleet.run_on(clone, *command, "--env", "BROKEN_RUNNER", **variables).status == 0
+    fleet.json("sync")
+    assert "(invited, so `waggle land` tests it again)" in fleet.waggle("status").out
+    fleet.waggle(*((*command, "--land", "--budget", "0") if is_worker else ("land",)))
+    assert any(check["exit"] for check in fleet.entries("tree.check"))
+    assert "bad.md" not in fleet.git("ls-tree", "--name-only", "main", cwd=Path(fleet.hub))

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.merge.tree_merge import NewCommit
+from waggle.workqueue.bisection import Culprit, TreeToTest, find_base_index, find_next_bisect_step
 from waggle.workqueue.branch import Branch, BranchCommit
 from waggle.workqueue.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.scheduler import (
@@ -14,11 +15,7 @@ from waggle.workqueue.scheduler import (
     DURATION_SAMPLES_MIN,
     JOIN_DELAY_MS,
     RETRY_DELAYS_MS,
-    Culprit,
-    TreeToTest,
     compute_task_states,
-    find_base_index,
-    find_next_bisect_step,
     get_vendor_backoffs,
     has_started_since_claim,
     list_joinable_tasks,

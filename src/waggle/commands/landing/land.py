@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from typing import Annotated
 
@@ -34,6 +34,7 @@ from waggle.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.workqueue import landing_plan, saved_settings, status_cache
 from waggle.workqueue.git_policy import requires_signature
 from waggle.workqueue.landing import land_commits, rewrite_with_hooks_and_signing
+from waggle.workqueue.model import BranchPrefix
 from waggle.workqueue.pull_request_branch import (
     require_overwritable_branch,
     require_valid_branch_name,
@@ -214,7 +215,7 @@ def _count_forge_candidates(snapshot: Snapshot) -> int:
 
 def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
     """Describe landing the whole branch in `snapshot` with its own commit ids."""
-    commands = load_or_create_work_settings(context).tests
+    commands = load_or_create_work_settings(context).branch_tests
     return replace(
         _build_empty_report(snapshot),
         commit=snapshot.tip,
@@ -255,15 +256,15 @@ def _take_tested_snapshot(
 
 
 def _run_and_record_tests(
-    context: Context, work_settings: WorkSettings, base: str, tip: str, candidates: Sequence[str]
+    context: Context, work_settings: WorkSettings, prefix: BranchPrefix
 ) -> TreeCheck:
-    """Test `tip` against `base`, and record and return the outcome."""
+    """Test the tip of `prefix`, and record and return the outcome."""
 
     async def test_tip() -> TreeCheck:
-        tests = await build_tests_and_run_baseline(context, work_settings, base, "land")
-        return await tests.run_on_branch(base, tip)
+        tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
+        return await tests.run_on_branch(prefix)
 
-    context.emit("testing", f"{format_count(len(candidates), 'candidate')} on the branch")
+    context.emit("testing", f"{format_count(len(prefix.candidates), 'candidate')} on the branch")
     check = context.run_async(test_tip())
     context.space.append(Draft(body=check), context.agent)
     return check

@@ -62,7 +62,7 @@ def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot
         listen=context.on_event,
         session=context.environ.get("WAGGLE_SESSION"),
     )
-    previous = load_queue_state(context.space, tests.commands).candidates[previous_candidate]
+    previous = load_queue_state(context.space, tests.branch_commands).candidates[previous_candidate]
     planned = (
         queue_run
         for queue_run in list_worker_runs(context.space.refresh_view())

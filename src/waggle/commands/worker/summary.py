@@ -14,7 +14,7 @@ import msgspec
 from waggle.commands import verdict_text
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
-from waggle.log.entry import format_writer
+from waggle.log.entry import DEVICE_CHARS, format_writer
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.state import claims, runs
 from waggle.state.tasks import list_tasks_by_id
@@ -22,6 +22,7 @@ from waggle.utils.model import Model
 from waggle.utils.text import (
     format_count,
     format_local_time,
+    format_test_names,
     format_truncated_list,
     sanitize_line,
     shorten_id,
@@ -34,6 +35,7 @@ DAY_MS = 24 * 3600 * 1000
 ROWS_MAX = 3
 REVIEWS_MAX = 5
 UNPROVEN_MAX = 10
+FLAKY_MAX = 10
 TITLE_CHARS_MAX = 60
 
 
@@ -93,6 +95,14 @@ class Morning(Model, frozen=True, kw_only=True):
     """How many of the commits in `to_land` reach the target only through pull requests."""
     race_counts: dict[str, int] = msgspec.field(default_factory=dict)
     """How many of the tasks in `counts` belong to races and not to the queue."""
+    tested_here: bool = False
+    """Whether what would land passed its tests on this device."""
+    tested_by: tuple[str, ...] = ()
+    """The other devices on which it passed."""
+    needs_local_test: bool = False
+    """Whether only invited workers have tested it, so that `land` tests it first."""
+    flaky_tests: tuple[str, ...] = ()
+    """The tests that verdicts or tests of the branch reported as flaky in the last week."""
 
 
 def build_queue_summary(context: Context) -> Morning | None:
@@ -130,6 +140,8 @@ def build_queue_summary(context: Context) -> Morning | None:
         runs.list_race_tasks(db), states, {task.task for task in results}
     )
 
+    tested_on = cached.tested_on if cached.tested and cached.tips else ()
+
     def select_by_state(state: str) -> list[WaitingTask]:
         return [task for task in tasks if cached.tasks[task.task].state == state]
 
@@ -148,6 +160,10 @@ def build_queue_summary(context: Context) -> Morning | None:
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
+        tested_here=context.space.replica in tested_on,
+        tested_by=tuple(device for device in tested_on if device != context.space.replica),
+        needs_local_test=bool(tested_on) and cached.needs_local_test,
+        flaky_tests=cached.flaky_tests,
         held=[task for task in select_by_state("waiting") if task.result],
         questions=select_by_state("needs_input"),
         via_pull_requests=len(
@@ -271,6 +287,11 @@ def _format_landing(summary: Morning) -> Iterator[str]:
         if summary.via_pull_requests:
             commits = format_count(summary.via_pull_requests, "commit")
             yield f"to merge {commits} through pull requests, {tested}: `waggle next`"
+    devices = ["this device"] if summary.tested_here else []
+    devices += [f"device {device[:DEVICE_CHARS]}" for device in summary.tested_by]
+    if devices:
+        caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
+        yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"
     if summary.verdicts:
         yield f"  {verdict_text.format_counts(summary.verdicts)}"
     yield from _format_unverified_candidates(summary.results)
@@ -281,6 +302,8 @@ def _format_landing(summary: Morning) -> Iterator[str]:
         yield (
             f"tests    {verdict_text.format_already_failing(summary.already_failing, summary.onto)}"
         )
+    if summary.flaky_tests:
+        yield f"flaky    {format_test_names(summary.flaky_tests, FLAKY_MAX)}"
 
 
 def _format_unverified_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
