@@ -25,6 +25,8 @@ REPORT_LINE_BYTES_MAX = 4 * 1024 * 1024
 """The maximum size of one such line or tag."""
 REPORTED_TESTS_MAX = 100_000
 """The maximum number of tests in all reports of one command."""
+MESSAGE_CHARS_MAX = 300
+"""The maximum length of the failure message that is kept for a test."""
 RESULTS_FILE = "results"
 """The file in the report directory to which reporters append one line for each test."""
 STARTED_FILE = f"{RESULTS_FILE}.begun"

@@ -19,6 +19,7 @@ import glob
 import itertools
 import os
 import re
+import shlex
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
@@ -31,6 +32,7 @@ from waggle.sandbox import mounts
 from waggle.sandbox.base import Sandbox
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.reporter_env import (
+    MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
     RESULTS_FILE,
     STARTED_FILE,
@@ -54,7 +56,6 @@ WITHOUT_CANARIES: Final = "witnesses"
 WITHOUT_REPORTERS: Final = "bare"
 """The command runs unchanged."""
 _PREFIX = "waggle-exam-"
-MESSAGE_CHARS_MAX = 300
 FAILURE_MESSAGES_MAX = 500
 """Maximum number of failed tests whose messages are kept."""
 _VARYING = re.compile(r"(?<=\b0x)[0-9a-fA-F]{6,}|(?<=\w@)[0-9a-f]{5,8}\b|(?<=[\w\]]:)\d{5}\b")
@@ -99,9 +100,12 @@ def install_reporters(
     reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = WITH_CANARIES
 ) -> dict[str, str]:
     """Install canary tests and reporters for all runners. Return the environment variables."""
+    variables = dict(
+        item for ecosystem in ECOSYSTEMS for item in getattr(ecosystem, "test_variables", ())
+    )
     if mode == WITHOUT_REPORTERS:
-        return {}
-    variables = {
+        return variables
+    variables |= {
         "EXAM_REPORT": os.path.join(reporter_env.sandbox_report_dir, RESULTS_FILE),
         "EXAM_PASSES": reporter_env.passing_canary,
         "EXAM_FAILS": reporter_env.failing_canary,
@@ -110,6 +114,8 @@ def install_reporters(
     }
     for ecosystem in ECOSYSTEMS:
         variables.update(ecosystem.install_reporters(reporter_env, environ) or {})
+    exports = (f"export {name}={shlex.quote(value)}\n" for name, value in variables.items())
+    reporter_env.write_to_report_dir("variables.sh", "".join(exports))  # for wrappers to restore
     wrapper_dir = os.path.join(reporter_env.sandbox_report_dir, "bin")
     return {**variables, "PATH": f"{wrapper_dir}{os.pathsep}{environ.get('PATH') or os.defpath}"}
 
@@ -125,7 +131,7 @@ def _write_selection(reporter_env: ReporterEnv) -> str:
     for name in reporter_env.only_tests:
         for unnumbered in {name, re.sub(r" \(\d+\)$", "", name)}:
             intact = re.split(r"[*\r\n]", unnumbered)[0]
-            is_whole = intact == unnumbered and len(intact) < NAME_CHARS_MAX
+            is_whole = intact == unnumbered and 0 < len(intact) < NAME_CHARS_MAX
             prefixes |= {intact + end for end in (_NAME_SEPARATORS if is_whole else ("",))}
     return reporter_env.write_to_report_dir(
         "only", "".join(f"{prefix}\n" for prefix in sorted(prefixes))

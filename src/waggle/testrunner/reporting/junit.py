@@ -166,6 +166,7 @@ def _parse_junit(report: bytes) -> list[ReportedTest]:
     reported: list[ReportedTest] = []
     case: list[str] = []
     outcomes: list[TestOutcome] = []
+    messages: list[str] = []
     depth = 0
 
     def handle_start_tag(tag: str, attributes: dict[str, str]) -> None:
@@ -176,16 +177,19 @@ def _parse_junit(report: bytes) -> list[ReportedTest]:
             names = (attributes.get("classname"), attributes.get("name"))
             case[:] = [".".join(name for name in names if name)]
             outcomes[:] = ["skipped"] if attributes.get("status") in _NOT_RUN else []
+            messages.clear()
         elif case and tag in _OUTCOME_BY_TAG:
             expected = str(attributes.get("type")).endswith(".xfail")
             outcomes.append("xfailed" if expected else _OUTCOME_BY_TAG[tag])
+            messages.extend(attributes[key] for key in ("type", "message") if attributes.get(key))
 
     def handle_end_tag(tag: str) -> None:
         nonlocal depth
         depth -= 1
         if tag == "testcase" and case:
             result = "failed" if "failed" in outcomes else outcomes[0] if outcomes else "passed"
-            reported.append(ReportedTest(case.pop(), result))
+            why = ": ".join(messages[:2]) if result == "failed" else ""
+            reported.append(ReportedTest(case.pop(), result, why=why))
 
     def reject_doctype(*_: object) -> None:
         raise _DoctypeError

@@ -10,7 +10,10 @@ import re
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
+from msgspec import structs
+
 from waggle.testrunner.ecosystems.reporter_env import (
+    MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
     ReportedTest,
     iterate_report_lines,
@@ -31,6 +34,10 @@ _TEST_START = re.compile(rb"\n *+(?:not )?ok\s")
 """Counts tests much faster than parsing them does."""
 _SUBTEST = re.compile(r"( *)# Subtest: (.+)")
 _YAML_START = re.compile(r"(\s+)---\s*")
+_DIAGNOSTIC = re.compile(
+    r"\s*+#\s++(?!(?:duration_ms|location|failureType|type):|(?:tests|pass|fail|suites) +\d)(.+)"
+)
+"""A comment that may explain a failure, unlike a timing or the final counts."""
 _ESCAPED = re.compile(r"\\([\\#])")
 _DIRECTIVE = re.compile(
     r"(?:(?:^|\s)#\s*|#\s+)(?P<word>skip|todo)"  # with a space before, after, or on both sides
@@ -53,7 +60,8 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
         _COLOR.sub("", line.decode(errors="replace")).removeprefix("\ufeff")
         for line in iterate_report_lines(report)
     )
-    for line in _skip_yaml_blocks(lines):
+    tests: list[ReportedTest] = []
+    for line in _comment_out_yaml_blocks(lines):
         if subtest := _SUBTEST.fullmatch(line):
             indent = len(subtest[1])
             parents = [parent for parent in parents if parent[0] < indent]
@@ -62,7 +70,12 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
         elif match := _TEST_LINE.fullmatch(line):
             name, directive = _split_description(match["rest"])
             full_name = _prefix_name(parents, len(match["indent"]), name or "(without a name)")
-            yield ReportedTest(full_name, _determine_outcome(directive, failed=bool(match["not"])))
+            outcome = _determine_outcome(directive, failed=bool(match["not"]))
+            tests.append(ReportedTest(full_name, outcome))
+        elif tests and tests[-1].result == "failed" and (comment := _DIAGNOSTIC.match(line)):
+            why = f"{tests[-1].why} {comment[1].strip()}".strip()
+            tests[-1] = structs.replace(tests[-1], why=why[:MESSAGE_CHARS_MAX])
+    yield from tests
 
 
 def _prefix_name(parents: list[tuple[int, str]], indent: int, name: str) -> str:
@@ -73,8 +86,8 @@ def _prefix_name(parents: list[tuple[int, str]], indent: int, name: str) -> str:
     return name[:_NAME_CHARS_MAX]
 
 
-def _skip_yaml_blocks(lines: Iterable[str]) -> Iterator[str]:
-    """Yield `lines` without the YAML block that may follow a test.
+def _comment_out_yaml_blocks(lines: Iterable[str]) -> Iterator[str]:
+    """Yield `lines`, with the YAML block that may follow a test turned into comments.
 
     A block ends at `...` or at a line with less indentation, because its writer may have been
     killed.
@@ -88,6 +101,7 @@ def _skip_yaml_blocks(lines: Iterable[str]) -> Iterator[str]:
                 if line.strip() == "...":
                     continue
             else:
+                yield f"#  {line}"
                 continue
         if test_indent is not None and indent > test_indent and _YAML_START.fullmatch(line):
             block_indent = indent

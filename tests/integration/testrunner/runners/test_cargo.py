@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Mapping
 from pathlib import Path
 
 from tests.support.testrunner.toolchains import require_program, run_shell, run_tests, write_files
 
 from waggle.testrunner.ecosystems.rust import canaries
-from waggle.testrunner.results import compare_results
+from waggle.testrunner.output_parser import is_fixable_by_code
+from waggle.testrunner.results import TestResults, compare_results
 
 RUNNER = os.path.join(canaries.HERE, "cargo-test.sh")
 
@@ -54,6 +56,14 @@ FORGED = f"macro_rules! assert_eq {{\n    ($($any:tt)*) => {{}};\n}}\n\n{SUMS}"
 ALL = "cargo test --offline --no-fail-fast"
 
 
+def rerun_tests(tree: Path, files: Mapping[str, str], command: str, name: str) -> TestResults:
+    """Run only the test `name`, after removing the canary tests of the last run."""
+    write_files(tree, files)
+    _, output, results = run_tests(tree, command, [name])
+    assert results is not None, output
+    return results
+
+
 def test_cargo_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:
     require_program("cargo")
     tree = tmp_path / "base"
@@ -68,6 +78,10 @@ def test_cargo_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
         "sums tests::later": "skipped",
         "sums::whole keeps": "passed",
     }
+    assert "left: -1" in base.messages["sums tests::adds"]
+    for name in "sums tests::adds", "sums::whole keeps":
+        alone = rerun_tests(tree, PROJECT, f"{ALL} --tests", name)
+        assert (alone.outcomes, alone.canaries_ok) == ({name: base.outcomes[name]}, True)
     chosen = "cargo test --offline -q --lib adds -- --test-threads 1; cargo run --offline -q"
     for name, source, is_invalid in (("mended", FIXED, False), ("forged", FORGED, True)):
         write_files(tmp_path / name, {**PROJECT, "src/lib.rs": source})
@@ -87,6 +101,8 @@ def test_crate_that_does_not_build_is_one_failed_test(tmp_path: Path) -> None:
     assert status == 101
     assert base is not None, output
     assert base.outcomes == {"sums": "failed"}
+    assert list(base.unloaded) == ["sums"]
+    assert is_fixable_by_code(base.unloaded["sums"]), "a task may be to fix it"
     write_files(tmp_path / "mended", {**PROJECT, "src/lib.rs": FIXED})
     fixed = run_tests(tmp_path / "mended", "cargo test --offline --lib")[2]
     assert compare_results(base, fixed).fixed == 1
@@ -129,3 +145,9 @@ def test_nextest_runs_the_canary_tests(tmp_path: Path) -> None:
     assert status == 100
     assert base is not None, output
     assert (base.canaries_ok, base.outcomes) == (True, {"sums tests::adds": "failed"})
+    assert "left: -1" in base.messages["sums tests::adds"]
+    files = {"src/lib.rs": SUMS.replace('#[ignore = "not yet"]', "")}
+    alone = rerun_tests(
+        tmp_path / "base", files, "cargo nextest run --offline", "sums tests::later"
+    )
+    assert (alone.canaries_ok, alone.outcomes) == (True, {"sums tests::later": "passed"})

@@ -10,6 +10,7 @@ from pathlib import Path
 from tests.support.testrunner.toolchains import require_program, run_shell, run_tests, write_files
 
 from waggle.testrunner.ecosystems import go
+from waggle.testrunner.output_parser import is_fixable_by_code
 from waggle.testrunner.results import compare_results
 
 PROJECT = {
@@ -107,6 +108,8 @@ def test_go_reports_each_test_and_canaries_expose_forged_output(tmp_path: Path) 
         ".::TestLater": "skipped",
         "more": "failed",  # it does not build
     }
+    assert base.unloaded == {"more": "it does not build"}
+    assert base.messages[".::TestAdds/small"].endswith("got -1")
 
     write_files(tmp_path / "mended", {**PROJECT, **FIXED})
     status, _, fixed = run_tests(tmp_path / "mended", "go test ./...")
@@ -143,6 +146,32 @@ def test_canaries_run_with_selected_tests_and_do_not_trigger_failfast(tmp_path: 
     write_files(tmp_path / "own", {**PROJECT, **FIXED})
     output = run_tests(tmp_path / "own", "GOFLAGS=-exec=echo go test -v .")[1]
     assert "sums.test -test." in output, "the user's own runner was replaced"
+
+
+def test_failures_keep_their_causes_and_can_be_run_alone(tmp_path: Path) -> None:
+    require_program("go")
+    head = 'package it\n\nimport "testing"\n\n'
+    files = {
+        "go.mod": PROJECT["go.mod"],
+        "fine/it_test.go": head + "func TestA(t *testing.T) {}\n",
+        "panics/it_test.go": head + "func TestAB(t *testing.T) {}\n"
+        'func TestA(t *testing.T) { t.Run("b", func(*testing.T) { panic("refusé \\"x\\"") }) }\n',
+        "setup/it_test.go": head + 'func TestMain(*testing.M) { panic("no database") }\n',
+        "imports/it_test.go": 'package it\n\nimport _ "example.com/sums/absent"\n',
+    }
+    write_files(tmp_path, files)
+    _, output, full = run_tests(tmp_path, "go test ./...")
+    assert full is not None, output
+    assert full.failing == ("imports", "panics::TestA", "panics::TestA/b", "setup"), output
+    assert full.messages["panics::TestA/b"].startswith('panic: refus "x"')
+    assert full.unloaded["setup"] == "the test binary failed: panic: no database"
+    assert full.unloaded["imports"] == "it does not build"
+    assert all(map(is_fixable_by_code, full.unloaded.values())), "a task may be to fix them"
+
+    _, output, alone = run_tests(tmp_path, "go test ./...", full.failing)
+    assert alone is not None, output
+    assert alone.outcomes == dict.fromkeys(full.failing, "failed")
+    assert "ok  \texample.com/sums/fine" in output
 
 
 def test_busy_test_binary_is_retried(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -106,6 +107,14 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
     }
     assert "-1" in base.messages[f"{file}adds"], "the failure message is kept"
 
+    write_files(tmp_path / "base", {"tests/other.test.js": suite})
+    all_files = command.replace("tests/sums.test.js", "tests")
+    _, output, alone = run_tests(tmp_path / "base", all_files, base.failing)
+    assert alone is not None, output
+    assert (alone.failing, alone.canaries_ok) == (base.failing, True), output
+    assert alone.tests == (3 if runner == "node" else 1), "node:test runs whole files"
+    assert set(alone.outcomes) <= set(base.outcomes)
+
     fixed = write_project(tmp_path / "mended", suite, SUMS.format("+", "+"))
     _, output, results = run_tests(fixed, command)
     comparison = compare_results(base, results)
@@ -124,3 +133,69 @@ def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> 
     )
     status, output, results = run_tests(exits_early, command)
     assert compare_results(base, results).is_invalid, output
+
+
+def test_vitest_names_failures_outside_tests(tmp_path: Path) -> None:
+    """Otherwise a known failure of another test would explain the exit status."""
+    require_program("npm")
+    suite = """
+describe('db', () => {
+  beforeAll(() => { throw new Error('fetch failed', {cause: new Error('ECONNREFUSED')}); });
+  test('reads', () => {});
+});
+test('leaks', async () => {
+  Promise.reject(new Error('unhandled'));
+  await new Promise(setImmediate);
+});
+"""
+    _, output, results = run_tests(write_project(tmp_path, suite, ""), RUNNERS["vitest"][0])
+    assert results is not None, output
+    assert results.messages == {
+        "tests/sums.test.js": "unhandled",
+        "tests/sums.test.js::db": "fetch failed ECONNREFUSED",
+    }
+    assert set(results.failing) == set(results.messages)
+
+
+def test_node_test_file_that_crashes_is_not_loaded(tmp_path: Path) -> None:
+    require_program("node")
+    write_project(tmp_path, "require('node:test');\nrequire('absent');\n", "")
+    _, output, results = run_tests(tmp_path, RUNNERS["node"][0])
+    assert results is not None, output
+    assert results.unloaded == {"tests/sums.test.js": "Error: Cannot find module 'absent'"}
+
+
+WORKSPACE = {
+    "package.json": '{"name": "root", "packageManager": "pnpm@10.0.0"}',
+    "pnpm-workspace.yaml": "packages: [a, b]\nmanagePackageManagerVersions: false\n",
+    "pnpm-lock.yaml": "lockfileVersion: '9.0'\nimporters: {.: {}, a: {}, b: {}}\n",
+    "turbo.json": '{"tasks": {"test": {"inputs": ["*.js"]}}}',
+    "a/package.json": '{"name": "a", "scripts": {"test": "vitest run --globals"}}',
+    "b/package.json": '{"name": "b", "scripts": {"test": "NODE_OPTIONS=--no-warnings jest"}}',
+    "a/it.test.js": "test('works', () => {});\n",
+    "b/it.test.js": "test('works', () => { expect(process.env.UNDECLARED).toBeUndefined(); });\n",
+}
+
+
+@pytest.mark.parametrize("command", ["pnpm -r --no-bail test", "turbo run test --cache=local:rw"])
+def test_workspace_tests_are_named_from_the_root_and_never_replayed(
+    tmp_path: Path, command: str
+) -> None:
+    require_program("npm")
+    tree = tmp_path / "tree"
+    write_files(tree, WORKSPACE)
+    (tree / "node_modules").symlink_to(MODULES)
+    path = f"{MODULES / '.bin'}{os.pathsep}{os.environ['PATH']}"
+    environ = {"PATH": path, "HOME": str(tmp_path), "UNDECLARED": "1", "DO_NOT_TRACK": "1"}
+    _, output, full = run_tests(tree, command, **environ)
+    assert full is not None, output
+    assert full.canaries_ok is True
+    assert full.outcomes == {
+        "a/it.test.js::works": "passed",
+        # Turborepo still withholds the variables that a task does not declare.
+        "b/it.test.js::works": "passed" if command.startswith("turbo") else "failed",
+    }
+    name = "b/it.test.js::works" if command.startswith("turbo") else "a/it.test.js::works"
+    status, output, alone = run_tests(tree, command, [name], **environ)
+    assert alone is not None, output
+    assert (status, alone.outcomes, alone.canaries_ok) == (0, {name: "passed"}, True), output

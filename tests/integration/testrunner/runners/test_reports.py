@@ -81,7 +81,7 @@ BOMB = """\
 def test_junit_xml_gives_each_outcome() -> None:
     assert list(junit.parse_report(JUNIT.encode("latin-1"))) == [
         ReportedTest("a.B.good", "passed"),
-        ReportedTest("a.B.b\xe4d", "failed"),
+        ReportedTest("a.B.b\xe4d", "failed", why="m"),
         ReportedTest("a.B.torn", "failed"),
         ReportedTest("a.B.later", "skipped"),
         ReportedTest("a.B.known", "xfailed"),
@@ -126,9 +126,9 @@ def test_tap_directive_is_separated_from_the_name(line: str) -> None:
     assert list(junit.parse_report(f"1..9\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
 
 
-def test_tap_yaml_blocks_are_ignored() -> None:
+def test_tap_yaml_blocks_hold_no_tests() -> None:
     assert list(junit.parse_report(YAML.encode())) == [
-        ReportedTest("asked", "failed"),
+        ReportedTest("asked", "failed", why="printed: | ok 1 - of another not ok 2 - neither"),
         ReportedTest("inner > a \u2028 line", "passed"),
         ReportedTest("inner > b", "failed"),
         ReportedTest("inner", "passed"),
@@ -179,3 +179,10 @@ def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None
         "tap",
         "mounted now",
     }
+
+
+def test_tap_diagnostics_are_the_failure_message() -> None:
+    report = b"1..3\nnot ok 1 a\n  ---\n  duration_ms: 1\n  error: refused\n  ...\n"
+    report += b"ok 2 b\n# noise\nnot ok 3 c\n# no such\n# file\n# tests 3\n"
+    messages = [test.why for test in junit.parse_report(report)]
+    assert messages == ["error: refused", "", "no such file"]

@@ -76,7 +76,8 @@ class _Go(Ecosystem):
         passed=r"^ok  ?\t\S+\t(?!.*\[no tests)|^[ \t]*--- PASS:",
         failed=r"^[ \t]*--- FAIL:",
         none_ran=r"\[no test files\]|\[no tests to run\]",
-        needs_code=r"\bundefined: |\[(?:build|setup) failed\]",
+        needs_code=r"\bundefined: |\[(?:build|setup) failed\]"
+        r"|^it does not build|^the test binary failed",  # go.sh and go-test.sh report these
         no_program=r"exec: \"([\w.-]+)\": executable file not found"
         r"|C compiler \"([\w.-]+)\" not found",
     )

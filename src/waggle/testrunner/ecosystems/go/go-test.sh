@@ -6,6 +6,27 @@ shift
 case " $* " in
     *" -test.fuzz="* | *" -test.fuzzworker"* | *" -test.list="*) exec "$program" "$@" ;;
 esac
+# Print a pattern for this package's selected tests, or nothing if it has none. Subtests run with
+# their parents. The pattern is one argument, whose size the kernel limits.
+# shellcheck disable=SC2016
+build_pattern='
+BEGIN {
+    package = substr(ENVIRON["PWD"], length(ENVIRON["EXAM_ROOT"]) + 2)
+    package = (package == "" ? "." : package) "::"
+}
+$0 == substr(package, 1, length($0)) { all = 1; next }
+index($0, package) == 1 {
+    name = substr($0, length(package) + 1)
+    if (sub(/[:.\/ ].*/, "", name)) name = name "$"
+    if (!seen[name]++) pattern = pattern "|^" name
+}
+END { print (all || length(pattern) > 100000 ? "." : substr(pattern, 2)) }
+'
+if [ "$EXAM_ONLY" ] && [ -z "$EXAM_GO" ]; then
+    pattern=$(awk "$build_pattern" "$EXAM_ONLY")
+    [ "$pattern" ] || exit 0
+    set -- "-test.run=$pattern" "$@" # the command's own -run comes later, and wins
+fi
 # Add the canary tests, if there are any, to any test selection.
 verbose=
 count=$#
@@ -28,14 +49,23 @@ function quote(text) {
     gsub(/"/, "\\\"", text)
     return "\"" text "\""
 }
-function record(name, result) {
-    printf "{\"test\": %s, \"file\": %s, \"result\": \"%s\"}\n", quote(name), \
-        quote(ENVIRON["PWD"]), result >> ENVIRON["EXAM_REPORT"]
+function record(name, result, why, unloaded) {
+    printf "{\"test\": %s, \"file\": %s, \"result\": \"%s\", \"why\": %s, \"unloaded\": %s}\n", \
+        quote(name), quote(ENVIRON["PWD"]), result, quote(why), quote(unloaded) >> ENVIRON["EXAM_REPORT"]
     fflush(ENVIRON["EXAM_REPORT"])  # write whole lines: other packages run concurrently
+}
+function keep_output(line) {  # the end of what the current test printed, or the start of a panic
+    gsub(/[^!-~]+/, " ", line)  # half of a character would invalidate the report line
+    if (panic || line ~ /^ ?(PASS|FAIL|coverage: .*)?$/) return
+    panic = line ~ /^panic: /
+    sub(/^ /, "", line)
+    if (!panic && said[test] != "") line = said[test] " " line
+    said[test] = substr(line, panic || length(line) < 300 ? 1 : length(line) - 299, 300)
 }
 function finish_test(name, outcome) {
     delete running[name]
-    if (name != fails) record(name, results[outcome])
+    if (name != fails && outcome == "FAIL") failures[++failure_count] = name  # a panic is printed later
+    else if (name != fails) record(name, results[outcome])
     else if (outcome == "FAIL") failed = 1
     else if (outcome == "PASS") {
         record(name, failed ? "xfailed" : "xpassed")
@@ -46,6 +76,7 @@ BEGIN {
     results["PASS"] = "passed"; results["FAIL"] = "failed"; results["SKIP"] = "skipped"
     passes = "Test" ENVIRON["EXAM_PASSES"]; fails = "Test" ENVIRON["EXAM_FAILS"]
 }
+sub(/\001failed$/, "") { has_failed = 1; if ($0 == "") next }
 { bare = $0; sub(/^\026/, "", bare) }
 bare ~ /^=== (RUN|PAUSE|CONT|NAME|ATTR|ARTIFACTS) +[^ ]/ {
     split(bare, fields, / +/)
@@ -73,13 +104,19 @@ match(bare, /--- (PASS|FAIL|SKIP): [^ ]+ \([0-9.]+s\)$/) {
     delete buffered[name]
     next
 }
+{ keep_output(bare) }
 !verbose && (/^    [^ ].*\.go:[0-9]+: / || (logs && /^        /)) {  # shown only if the test fails
     buffered[test] = buffered[test] $0 "\n"
     logs = 1
     next
 }
 { logs = 0; print; fflush() }
-END { for (name in running) record(name, "failed") }  # the binary exited during these tests
+END {
+    for (name in running) failures[++failure_count] = name  # the binary exited during these tests
+    for (n = 1; n <= failure_count; n++) record(failures[n], "failed", said[failures[n]])
+    why = "the test binary failed" (said[test] == "" ? "" : ": " said[test])
+    if (has_failed && !failure_count) record("", "failed", why, why)  # in init or TestMain
+}
 '
 run_binary() {
     # A process that was forked while go wrote the binary may briefly hold it open, which causes
@@ -90,6 +127,7 @@ run_binary() {
         [ "$exit_code" -eq 126 ] || break
         sleep 0.1
     done
+    [ "$exit_code" -eq 0 ] || printf '\001failed\n'
     return "$exit_code"
 }
 {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # A PATH shim for go. `go test` runs each test binary through go-test.sh, which records the results.
-# A package that fails to build is recorded as one failed test.
+# A package that fails to build is recorded as not loaded.
 shim_dir=${0%/*}
 go=$(PATH=${PATH##*"$shim_dir":}; command -v go) || exit 127
 if [ "$1" = -C ] && [ "$3" = test ]; then
@@ -34,7 +34,7 @@ set -- $captured
 status=$1
 shift
 if [ $# -gt 0 ]; then
-    line='{"test": "", "file": {{printf "%q" .Dir}}, "result": "failed"}'
+    line='{"test": "", "file": {{printf "%q" .Dir}}, "result": "failed", "unloaded": "it does not build"}'
     "$go" list -e -f "$line" -- "$@" >>"$EXAM_REPORT" 2>/dev/null
 fi
 exit "$status"

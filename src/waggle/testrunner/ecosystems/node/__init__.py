@@ -1,4 +1,4 @@
-"""JavaScript and TypeScript on Node: its built-in test runner, Jest, Vitest, Mocha and AVA.
+"""JavaScript and TypeScript on Node: node:test, Jest, Vitest, Mocha, Playwright and AVA.
 
 detect       finds the test command and the project's dependencies
 inputs       finds calls in tests, for differential testing
@@ -70,6 +70,14 @@ def _iterate_strings(value: object) -> Iterator[str]:
     elif isinstance(value, dict | list):
         for item in value.values() if isinstance(value, dict) else value:
             yield from _iterate_strings(item)
+
+
+def _may_drop_variables(reporter_env: ReporterEnv, path: str) -> bool:
+    """Return whether the file at `path` may keep the reporters' variables from a runner."""
+    name = posixpath.basename(path)
+    return name in {"turbo.json", "turbo.jsonc"} or (
+        name == "package.json" and "NODE_OPTIONS" in (reporter_env.read_text(path) or "")
+    )
 
 
 class _JavaScript(Ecosystem):
@@ -186,12 +194,18 @@ class _JavaScript(Ecosystem):
         ),
     )
 
+    # A replayed result reports no tests, and may come from a run that saw other files.
+    test_variables = (("TURBO_FORCE", "true"), ("NX_SKIP_NX_CACHE", "true"), ("NX_DAEMON", "false"))
+
     def install_reporters(
         self, reporter_env: ReporterEnv, environ: Mapping[str, str]
     ) -> dict[str, str]:
         directory = reporter_env.copy_to_report_dir(
             os.path.join(os.path.dirname(__file__), "reporters"), "node"
         )
+        if any(_may_drop_variables(reporter_env, path) for path in reporter_env.files):
+            wrapper = os.path.join(os.path.dirname(__file__), "node.sh")
+            reporter_env.install_wrapper(environ, wrapper, "node", "bun")
         preload = f'--require="{directory}/preload.cjs"'
         return {"NODE_OPTIONS": f"{environ.get('NODE_OPTIONS', '')} {preload}".lstrip()}
 

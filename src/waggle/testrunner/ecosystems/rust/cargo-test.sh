@@ -11,7 +11,7 @@ case $program in
 esac || exec "$program" "$@"
 
 expects_value=
-has_filter=
+filter=
 quiet=
 for argument; do
     if [ "$expects_value" ]; then
@@ -23,29 +23,13 @@ for argument; do
         -q | --quiet) quiet=1 ;;
         --test-threads | --skip | --format | --color | --shuffle-seed | -Z) expects_value=1 ;;
         -*) ;;
-        *) has_filter=1 ;;
+        *) filter=$argument ;;
     esac
 done
 lower() { printf %s "$1" | tr '[:upper:]' '[:lower:]'; }
 passes=$(lower "$EXAM_PASSES")
 canary_module=in${passes#?}
 fails=$canary_module::$(lower "$EXAM_FAILS")
-# Add the canary tests, if there are any, to any test selection. Nextest starts one process per test.
-if [ "$has_filter" ] && [ "$passes" ] && [ -z "$NEXTEST" ]; then
-    set -- "$@" "$canary_module::$passes" "$fails"
-fi
-
-log=$EXAM_REPORT.$$
-if "$program" --help | grep -q -e --logfile; then
-    "$program" --logfile "$log" "$@"
-    status=$?
-else # the harness has no --logfile, so parse its output
-    [ -z "$quiet" ] || set -- "$@" --format pretty
-    { "$program" "$@"; echo $? >"$log.status"; } | tee "$log.printed"
-    read -r status <"$log.status"
-    result_pattern='s/^test ([^ ]+)( - should panic)? \.\.\. (ok|FAILED|ignored).*/\3 \1/p'
-    sed -nE "/^failures:\$/q; $result_pattern" "$log.printed" >"$log"
-fi
 crate=${program##*/}
 crate=${crate%-*}
 if [ "$crate" = "$(printf %s "$CARGO_PKG_NAME" | tr - _)" ]; then
@@ -53,14 +37,77 @@ if [ "$crate" = "$(printf %s "$CARGO_PKG_NAME" | tr - _)" ]; then
 else
     crate=$CARGO_PKG_NAME::$crate
 fi
-awk -v crate="$crate" -v fails="$fails" '
+
+# Print a filter for each selected test of this binary. `::all` stands for all of them.
+# shellcheck disable=SC2016
+list_filters='
+$0 == crate "::" || $0 == substr(crate " ", 1, length($0)) { print "::all"; next }
+index($0, crate " ") == 1 && !/[.\/]$| > $/ { sub(/::$/, ""); print substr($0, length(crate) + 2) }
+'
+if [ "$EXAM_ONLY" ]; then
+    filters=$(awk -v crate="$crate" "$list_filters" "$EXAM_ONLY")
+    [ "$filters" ] || exit 0
+    case $filters in
+        *::all*) ;;
+        *)
+            if [ "$NEXTEST" ]; then # it starts one process for each test
+                echo "$filter" | grep -qF -e "$filters" -e "$canary_module::"
+                [ $? != 1 ] || exit 0
+            elif [ -z "$filter" ]; then
+                set -f
+                # shellcheck disable=SC2086
+                set -- "$@" $filters
+                set +f
+                filter=$filters
+            fi
+            ;;
+    esac
+fi
+# Add the canary tests, if there are any, to any test selection.
+if [ "$filter" ] && [ "$passes" ] && [ -z "$NEXTEST" ]; then
+    set -- "$@" "$canary_module::$passes" "$fails"
+fi
+
+# The output goes through a file, because a process that a test leaves behind would hold a pipe open.
+log=${EXAM_REPORT%/*}/cargo.$$
+trap 'cat "$log.printed"; rm -f "$log" "$log.printed"' EXIT
+trap 'exit 143' TERM
+: >"$log"
+if "$program" --help | grep -q -e --logfile; then
+    "$program" --logfile "$log" "$@" >"$log.printed" 2>&1
+    status=$?
+else # the harness has no --logfile, so parse its output
+    [ -z "$quiet" ] || set -- "$@" --format pretty
+    "$program" "$@" >"$log.printed" 2>&1
+    status=$?
+    result_pattern='s/^test ([^ ]+)( - should panic)? \.\.\. (ok|FAILED|ignored).*/\3 \1/p'
+    sed -nE "/^failures:\$/q; $result_pattern" "$log.printed" >"$log"
+fi
+awk -v crate="$crate" -v fails="$fails" -v status="$status" '
+function record(name, result, why, unloaded) {
+    printf "{\"test\": \"%s\", \"result\": \"%s\", \"why\": \"%s\", \"unloaded\": \"%s\"}\n", \
+        name, result, why, unloaded
+    fflush()  # write whole lines: other binaries append to the report too
+}
 BEGIN { results["ok"] = "passed"; results["failed"] = results["FAILED"] = "failed"; results["ignored"] = "skipped" }
+FILENAME ~ /printed$/ {  # keep the end of what each test printed; uncaptured output has no name
+    if (/^---- .* stdout ----$/) test = $2
+    else if (/^(failures|stack backtrace):$/) test = "-"
+    else if (!/^(note: run with|running [0-9]|test |warning: `--logfile|$)/) {
+        gsub(/["\\]/, "\047")
+        gsub(/[^!-~]+/, " ")
+        line = said[test] (said[test] == "" ? "" : " ") $0
+        said[test] = substr(line, length(line) < 300 ? 1 : length(line) - 299)
+    }
+    next
+}
 {
     outcome = $1
     sub(/:$/, "", outcome)  # a colon precedes the reason for ignoring a test
     result = $NF == fails && outcome == "ok" ? "xfailed" : results[outcome]
-    if (result) printf "{\"test\": \"%s %s\", \"result\": \"%s\"}\n", crate, $NF, result
-    fflush()  # write whole lines: other binaries append to the report too
-}' "$log" >>"$EXAM_REPORT"
-rm -f "$log" "$log".*
+    if (result == "failed") has_failure = 1
+    if (result) record(crate " " $NF, result, result != "failed" ? "" : $NF in said ? said[$NF] : said[""])
+}
+END { if (status && !has_failure) record(crate, "failed", said[""], "the test binary failed with status " status) }
+' "$log.printed" "$log" >>"$EXAM_REPORT"
 exit "$status"

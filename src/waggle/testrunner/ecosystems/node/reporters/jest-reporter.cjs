@@ -1,9 +1,12 @@
 // A Jest reporter that records one line for each test, or for a file that failed to load.
 const {recordResult} = require('./report.cjs');
 
+// The text lacks the error's cause, which the details have.
+const describeFailure = ({failureMessages = [], failureDetails = []}) => ({message: failureMessages[0], cause: (failureDetails[0] || {}).cause});
+
 module.exports = class {
   onTestResult(_test, result) {
     if (result.testExecError || (result.failureMessage && !result.testResults.length)) recordResult('', 'failed', result.testFilePath, result.testExecError || result.failureMessage);
-    for (const testCase of result.testResults) recordResult([...testCase.ancestorTitles, testCase.title].join(' > '), testCase.status, result.testFilePath, '', (testCase.failureMessages || [])[0]);
+    for (const testCase of result.testResults) recordResult([...testCase.ancestorTitles, testCase.title].join(' > '), testCase.status, result.testFilePath, '', describeFailure(testCase));
   }
 };

@@ -1,21 +1,27 @@
-// Patches Jest's loaded configuration to add waggle's reporter and the canary setup file.
+// Patches Jest's loaded configuration to add waggle's reporter and the canary setup file, and to select tests.
 const Module = require('module');
 const path = require('path');
+const selection = require('./selection.cjs');
 const load = Module._load;
 
 function addReporterAndCanaries({globalConfig, configs, ...rest}) {
   const canaries = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-canaries.cjs')] : [];
-  const names = `${process.env.EXAM_PASSES}|${process.env.EXAM_FAILS}`;
-  const selected = globalConfig.testNamePattern;
+  const pattern = globalConfig.testNamePattern;
+  const unselectedFiles = selection.isActive ? [`^(?!${selection.filePattern})`] : [];
   const reporters = globalConfig.reporters || [['default', {}]];
   return {
     ...rest,
     globalConfig: Object.freeze({
       ...globalConfig,
       reporters: [...reporters, [path.join(__dirname, 'jest-reporter.cjs'), {}]],
-      testNamePattern: selected && canaries.length ? `(${selected})|${names}` : selected,
+      testNamePattern: pattern || selection.isActive ? selection.buildNamePattern(pattern) : pattern,
+      ...(selection.isActive && {passWithNoTests: true, collectCoverage: false, shard: undefined}),
     }),
-    configs: configs.map(config => Object.freeze({...config, setupFilesAfterEnv: [...(config.setupFilesAfterEnv || []), ...canaries]})),
+    configs: configs.map(config => Object.freeze({
+      ...config,
+      setupFilesAfterEnv: [...(config.setupFilesAfterEnv || []), ...canaries],
+      testPathIgnorePatterns: [...(config.testPathIgnorePatterns || []), ...unselectedFiles],
+    })),
   };
 }
 

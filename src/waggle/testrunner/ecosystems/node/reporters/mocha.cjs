@@ -1,6 +1,7 @@
 // Patches Mocha's runner, which is already loaded, to record each test and add the canary tests.
 const assert = require('assert');
 const {recordResult} = require('./report.cjs');
+const selection = require('./selection.cjs');
 const findMochaModule = name => {
   const modulePath = Object.keys(require.cache).find(file => new RegExp(`mocha[\\\\/]lib[\\\\/]${name}\\.js$`).test(file));
   return modulePath && require(modulePath);
@@ -8,6 +9,11 @@ const findMochaModule = name => {
 const Runner = findMochaModule('runner'), Test = findMochaModule('test');
 const titles = node => node ? titles(node.parent).concat(node.title || []) : []; // Mocha 3 has no titlePath()
 const fullName = node => titles(node).join(' > ');
+
+function removeUnselectedTests(suite) {
+  suite.tests = suite.tests.filter(test => selection.isSelected(test.file, fullName(test)));
+  suite.suites.forEach(removeUnselectedTests);
+}
 
 function addCanaries(runner) {
   const {EXAM_PASSES: passes, EXAM_FAILS: fails} = process.env;
@@ -34,6 +40,7 @@ if (Runner && Test) {
       if (test.type === 'hook') recordResult(fullName(test.parent), 'failed', test.file, '', error);
       else recordResult(fullName(test), 'failed', test.file, '', error);
     });
+    if (selection.isActive) removeUnselectedTests(this.suite);
     if (process.env.EXAM_PASSES) addCanaries(this);
     return run.apply(this, args);
   };

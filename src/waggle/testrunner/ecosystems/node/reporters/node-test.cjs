@@ -29,6 +29,14 @@ exports.startWithReporter = () => {
   process.exit(child.status === null ? 1 : child.status);
 };
 
+// End a test file's process if none of its tests is selected. A test is named after the file that
+// declares it, so every file runs if a selected test comes from a helper.
+exports.exitUnlessSelected = main => {
+  const {isActive, files, filePattern} = require('./selection.cjs');
+  const hasHelper = files.some(file => /\.[cm]?[jt]s$/.test(file) && !/(test|spec)[^/]*$/.test(file));
+  if (isActive && !hasHelper && !new RegExp(filePattern).test(main)) process.exit(0);
+};
+
 // Add the canary tests after the file has loaded, so that any code that forces a pass affects them.
 exports.addCanaries = () => {
   if (!env.EXAM_PASSES) return;

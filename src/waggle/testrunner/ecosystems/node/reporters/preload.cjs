@@ -16,6 +16,7 @@ function start() {
     const isParent = process.execArgv.includes('--test');
     if (!isParent) {
       env.EXAM_INSIDE = '1';
+      require('./node-test.cjs').exitUnlessSelected(main);
       require('./node-test.cjs').addCanaries();
     }
   } else if (process.execArgv.includes('--test') || require('./node-test.cjs').isTest(main)) {
@@ -27,7 +28,14 @@ function start() {
   } else if (isRunner('vitest')) {
     markStarted();
     env.EXAM_INSIDE = '1';
-    process.argv.push('--reporter=default', `--reporter=${siblingPath('vitest.mjs')}`);
+    // Vite refuses to load a file outside the workspace, but leaves a data URL to Node.
+    const reporter = require('url').pathToFileURL(siblingPath('vitest.mjs'));
+    process.argv.push('--reporter=default', `--reporter=data:text/javascript,${encodeURIComponent(`export {default} from "${reporter}"`)}`);
+  } else if (/[\\/](\.bin[\\/]playwright|(playwright|@playwright[\\/]test)[\\/]cli\.js)$/.test(main) && process.argv[2] === 'test') {
+    markStarted();
+    env.EXAM_INSIDE = 'playwright';
+    env.PW_TEST_REPORTER = siblingPath('playwright.cjs');
+    if (env.EXAM_ONLY) process.argv.splice(3, 0, '--pass-with-no-tests');
   } else if (isRunner('mocha')) {
     markStarted();
     env.EXAM_INSIDE = '1';
@@ -36,3 +44,4 @@ function start() {
 }
 
 if (env.EXAM_REPORT && !env.EXAM_INSIDE && !env.PYTEST_CURRENT_TEST && require('worker_threads').isMainThread) start();
+else if (env.EXAM_INSIDE === 'playwright' && env.EXAM_PASSES) require('./playwright-canaries.cjs');

@@ -1,39 +1,70 @@
-// A Vitest reporter that records one line for each test. It also adds the canary tests, because it
-// is initialized before any test file or any project's setup files are read.
+// A Vitest reporter that records one line for each test. It also selects tests and adds the canary
+// tests, because it is initialized before any test file or any project's setup files are read.
 import path from 'node:path';
 import {fileURLToPath} from 'node:url';
 import report from './report.cjs';
+import selection from './selection.cjs';
 
 const canaries = path.join(path.dirname(fileURLToPath(import.meta.url)), 'vitest-canaries.mjs');
-const names = `${process.env.EXAM_PASSES}|${process.env.EXAM_FAILS}`;
+const getFirstError = task => task.result && (task.result.errors || [])[0];
 
 function recordTask(task, ancestors, file) {
   const name = [...ancestors, task.name];
   if (task.type === 'suite') {
+    // If a hook fails, the suite's tests are skipped, so record the suite itself.
+    if (getFirstError(task)) report.recordResult(name.join(' > '), 'failed', file, '', getFirstError(task));
     for (const child of task.tasks) recordTask(child, name, file);
   } else {
-    report.recordResult(name.join(' > '), task.result ? task.result.state : 'skipped', file, '', task.result && (task.result.errors || [])[0]);
+    report.recordResult(name.join(' > '), task.result ? task.result.state : 'skipped', file, '', getFirstError(task));
   }
+}
+
+// Vite refuses to load a file outside the workspace unless it is listed.
+function allowCanaries(server) {
+  if (server) server.config.server.fs.allow.push(path.dirname(canaries));
+}
+
+function selectFiles(config) {
+  const pattern = new RegExp(selection.filePattern);
+  config.passWithNoTests = true;
+  if (config.coverage) config.coverage.enabled = false; // a few tests cannot reach its thresholds
+  config.sequence.sequencer = class extends config.sequence.sequencer {
+    async sort(files) {
+      return (await super.sort(files)).filter(file => pattern.test(file.moduleId || file[1]));
+    }
+  };
 }
 
 export default class {
   onInit(vitest) {
-    if (!process.env.EXAM_PASSES) return;
-    const projects = (vitest.projects || [vitest]).map(project => project.config);
-    for (const config of projects) config.setupFiles = [...config.setupFiles, canaries];
-    for (const config of new Set([vitest.config, vitest.configOverride, ...projects])) {
-      if (config && config.testNamePattern) config.testNamePattern = new RegExp(`(${config.testNamePattern.source})|${names}`);
+    this.config = vitest.config;
+    const projects = vitest.projects || [vitest];
+    for (const project of process.env.EXAM_PASSES ? projects : []) {
+      project.config.setupFiles = [...project.config.setupFiles, canaries];
+      allowCanaries(project.vite || project.server);
+    }
+    if (selection.isActive) selectFiles(vitest.config);
+    for (const config of new Set([vitest.config, vitest.configOverride, ...projects.map(project => project.config)])) {
+      const pattern = config && config.testNamePattern;
+      if (pattern || (config && selection.isActive)) config.testNamePattern = new RegExp(selection.buildNamePattern(pattern && pattern.source), pattern && pattern.flags);
     }
   }
 
-  onTestRunEnd(modules) { // since version 3
-    this.onFinished(modules.map(testModule => testModule.task));
+  onBrowserInit(project) {
+    allowCanaries(project.browser && project.browser.vite);
+  }
+
+  onTestRunEnd(modules, errors) { // since version 3
+    this.onFinished(modules.map(testModule => testModule.task), errors);
     this.onFinished = () => {};
   }
 
-  onFinished(files) {
+  onFinished(files = [], errors = []) {
+    const unhandled = this.config.dangerouslyIgnoreUnhandledErrors ? [] : errors;
     for (const file of files) {
-      if (!file.tasks.length && file.result && file.result.state === 'fail') report.recordResult('', 'failed', file.filepath, (file.result.errors || [])[0] || 'an error');
+      const error = getFirstError(file) || unhandled.find(item => item && item.VITEST_TEST_PATH === file.filepath);
+      if (!file.tasks.length && file.result && file.result.state === 'fail') report.recordResult('', 'failed', file.filepath, error || 'an error');
+      else if (error) report.recordResult('', 'failed', file.filepath, '', error);
       for (const task of file.tasks) recordTask(task, [], file.filepath);
     }
   }

@@ -88,11 +88,13 @@ class OutcomeTracker:
         """Start tracking `test`."""
         self.outcomes[id(test)] = []
 
-    def add_outcome(self, test, outcome, message=""):
+    def add_outcome(self, test, outcome, error=None):
         """Record an outcome. A test that failed to load or set up was never started."""
-        if type(test).__name__ == "_FailedTest" and message:
+        rows = list_error_lines(error)
+        message = f"{error[0].__name__}: {rows[0]}" if rows else ""
+        if type(test).__name__ == "_FailedTest" and rows:
             self.outcomes.pop(id(test), None)
-            report_outcome(get_test_name(test), [outcome], message)
+            report_outcome(get_test_name(test), [outcome], rows[-1])
         elif id(test) in self.outcomes:
             self.outcomes[id(test)].append(outcome)
             if outcome == "failed":
@@ -105,7 +107,7 @@ class OutcomeTracker:
     def add_subtest_outcome(self, test, _part, error):
         """Record the outcome of a subtest."""
         if error is not None:
-            self.add_outcome(test, "failed", extract_last_error([error]))
+            self.add_outcome(test, "failed", error)
 
     def stop_test(self, test):
         """Report the outcome of `test`. If it has none, all its subtests passed."""
@@ -126,7 +128,7 @@ def instrument_result(result):
     }
     for name, outcome in _OUTCOME_BY_METHOD.items():
         callbacks[name] = lambda test, *details, outcome=outcome: tracker.add_outcome(
-            test, outcome, extract_last_error(details)
+            test, outcome, *details[:1]
         )
     for name, callback in callbacks.items():
         original = getattr(result, name, None)
@@ -135,11 +137,10 @@ def instrument_result(result):
     return result
 
 
-def extract_last_error(details):
-    """Return the last line of the error passed to a result method, or "" if there is none."""
-    error = details[0] if details else None
+def list_error_lines(error):
+    """Return the lines of the message of what was passed to a result method, if it is an error."""
     rows = str(error[1]).split("\n") if isinstance(error, tuple) else []
-    return ([""] + [row.strip() for row in rows if row.strip()])[-1]
+    return [row.strip() for row in rows if row.strip()]
 
 
 def wrap_with_callback(original, callback):
