@@ -241,6 +241,8 @@ class BubblewrapSandbox(Sandbox):
         for path in exposed_paths:
             self._copy_untracked_file(tree, path)
         env |= _build_path_env(cwd, self.logical_home, environ)
+        if network and (self.policy.withholds_caches or not self.supports_overlays):
+            env |= host_tools.build_store_variables(self.home, self.environ, self.home)
         if broker_socket is not None:
             env[BROKER_VARIABLE] = f"{SANDBOX_RUNTIME_DIR}/door"
         require_on_path(argv[0], env)
@@ -281,8 +283,11 @@ class BubblewrapSandbox(Sandbox):
         if prepared is not None and self.supports_overlays:
             home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
             table.add_overlay(home, {self.home: "."}, remove_conflicts=True)
-        caches = host_tools.list_cache_dirs(self.home, self.environ)
-        for name, path in () if self.policy.withholds_caches else caches.items():
+        names = (
+            *host_tools.STORE_DIRS,
+            *(() if self.policy.withholds_caches else host_tools.CACHE_DIRS),
+        )
+        for name, path in host_tools.list_cache_dirs(self.home, self.environ, names).items():
             real = os.path.realpath(path)
             if host_tools.is_within(real, [self.repo_root]):
                 continue  # the run has its own copy

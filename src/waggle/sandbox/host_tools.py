@@ -45,6 +45,12 @@ CACHE_DIRS = (
     "Library/Caches/deno", "Library/Caches/composer", "Library/Application Support/hatch/env",
 )  # fmt: skip
 """Package manager caches in the home directory. A run can use them without modifying them."""
+_PNPM_HOME = ".local/share/pnpm"
+STORE_DIRS = (_PNPM_HOME, ".local/share/uv")
+"""Where installers keep downloads beside programs that the user runs.
+
+A run may write to them only through an overlay.
+"""
 _TOOL_PATH_VARIABLES = (
     "VIRTUAL_ENV", "CONDA_PREFIX", "PYENV_ROOT", "RUSTUP_HOME", "NVM_DIR", "VOLTA_HOME",
     "SDKMAN_DIR", "JAVA_HOME", "GOROOT", "BUN_INSTALL", "PNPM_HOME", "PYTHONPATH", "NODE_PATH",
@@ -75,7 +81,7 @@ _MOVING_VARIABLES = {
     "COMPOSER_HOME": ".composer", "BUNDLE_USER_HOME": ".bundle",
     "NUGET_PACKAGES": ".nuget/packages", "MISE_CONFIG_DIR": ".config/mise",
     "MISE_DATA_DIR": ".local/share/mise", "MISE_STATE_DIR": ".local/state/mise",
-    "MISE_CACHE_DIR": ".cache/mise", "DIRENV_CONFIG": ".config/direnv",
+    "MISE_CACHE_DIR": ".cache/mise", "DIRENV_CONFIG": ".config/direnv", "PNPM_HOME": _PNPM_HOME,
 }  # fmt: skip
 """Variables that move a directory out of the home directory, with the directory that each moves."""
 _MIXED_HOME_DIRS = (
@@ -129,14 +135,24 @@ def list_moved_dirs(environ: Mapping[str, str]) -> dict[str, str]:
     return {name: path for name, path in paths.items() if os.path.isabs(path)}
 
 
-def list_cache_dirs(home: str, environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the paths of the package caches, by the name of each one's overlay."""
+def list_cache_dirs(
+    home: str, environ: Mapping[str, str], names: Iterable[str] = CACHE_DIRS
+) -> dict[str, str]:
+    """Return the paths of the package caches in `names`, by the name of each one's overlay."""
     return {
         get_overlay_name(name, location): location.path
-        for name in CACHE_DIRS
+        for name in names
         for location in list_locations(name, home, environ)
         if not is_too_broad_to_expose(location.path, home)
     }
+
+
+def build_store_variables(home: str, environ: Mapping[str, str], run_home: str) -> dict[str, str]:
+    """Return the variables that make pnpm use a store in `run_home` instead of the user's."""
+    paths = list_cache_dirs(home, environ, (_PNPM_HOME, "Library/pnpm")).values()
+    names = ("npm_config_store_dir", "pnpm_config_store_dir")  # before and since version 11
+    is_needed = "PNPM_HOME" in environ or any(map(os.path.isdir, paths))
+    return dict.fromkeys(names if is_needed else (), os.path.join(run_home, ".pnpm-store"))
 
 
 def get_overlay_name(name: str, location: Location) -> str:

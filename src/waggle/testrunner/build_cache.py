@@ -12,7 +12,6 @@ import contextlib
 import glob
 import os
 import threading
-import time
 from urllib.parse import quote, unquote
 
 from msgspec import Struct
@@ -63,7 +62,7 @@ class BuildCache(Struct, frozen=True):
                 os.rename(path, target)
                 if path == root:  # a test must run again, even if its inputs look the same
                     expiry = os.path.join(target, compiled.EXPIRY_FILE)
-                    write_private_file(expiry, f"{time.time_ns()}\n")
+                    write_private_file(expiry, compiled.EXPIRE_ALL_RESULTS)
             if os.path.isdir(new):
                 remove_run_dir(old)
                 with contextlib.suppress(FileNotFoundError):  # this is the first baseline

@@ -2,6 +2,7 @@
 
 DIR/env-KEY.json     names the finished environment of a key
 DIR/env-KEY-XXXX/    one setup run; a discarded one stays until `remove_unused`
+DIR/compiled/        the baseline's compiled dependencies
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import ALLOW_HINT
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner import runner
+from waggle.testrunner.build_cache import BuildCache
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.setup_plans import SetupPlan, SetupPlanner
@@ -36,13 +38,15 @@ SETUP_TIMEOUT_S = 1800.0
 SETUP_ATTEMPTS = 2
 ERROR_LINES_MAX = 20
 ERROR_CHARS_MAX = 4000
+_BUILD_CACHE_DIR = "compiled"
 _ENTRY_NAME = re.compile(r"env-([0-9a-f]+)(?:\.json|-\w+)")
 _UNREACHABLE = Blocker(
     message="a download could not reach its server",
     next_step="Check this machine's network connection and registry settings, then try again.",
 )
 _MACHINE_SIGNS = {
-    r"\bEROFS\b|read-only ?file ?system": Blocker(
+    # A recursive mkdir can report a read-only parent as missing.
+    r"\bEROFS\b|read-only ?file ?system|ENOENT: [\w ]+, mkdir '/": Blocker(
         message="it tried to write to a path that is read-only in the sandbox",
         next_step="To allow that, add --writable PATH with the path that the output names.",
     ),
@@ -134,7 +138,8 @@ class EnvironmentCache:
         log_dir: str,
         notify: Callable[[str], None] = lambda _message: None,
     ) -> None:
-        self.base_env = base_env
+        build_cache = BuildCache(os.path.join(directory, _BUILD_CACHE_DIR))
+        self.base_env = msgspec.structs.replace(base_env, build_cache=build_cache)
         self.setup_command = setup_command
         self.target: str | None = None
         """A commit that no candidate controls, on which a failed setup is tried for comparison."""
@@ -170,6 +175,15 @@ class EnvironmentCache:
                 shared_state.failures[commit] = error
                 raise
         return self._attach_setup(prepared)
+
+    async def prepare_baseline(self, commit: str) -> TestEnvironment:
+        """Return the environment for the baseline, whose compiled dependencies later runs reuse.
+
+        No code of a candidate and no hidden test may run in it. Raise `SetupError`.
+        """
+        self.target = commit
+        build_cache = BuildCache(os.path.join(self._directory, _BUILD_CACHE_DIR), is_writable=True)
+        return msgspec.structs.replace(await self.prepare(commit), build_cache=build_cache)
 
     async def invalidate_environment(self, commit: str) -> None:
         """Make the next `prepare` set up from scratch. Running tests keep their environment."""

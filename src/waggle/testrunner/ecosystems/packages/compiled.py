@@ -11,6 +11,7 @@ COMPILER_CACHES = (".cache/go-build", "Library/Caches/go-build")
 """The caches in the home directory whose entries are named after a hash of all their inputs."""
 EXPIRY_FILE = "testexpire.txt"
 """In such a cache, test results from before the Unix nanosecond in this file are ignored."""
+EXPIRE_ALL_RESULTS = f"{2**63 - 1}\n"
 OUTPUT_DIR_GLOBS = ("target", "*/target", "*/*/target")
 """The directories in a tree that hold compiled dependencies beside the project's own output."""
 _DOWNLOADED_SOURCE = re.compile(rb"[^\n]*?: /[^\n ]*/(?:registry/src|git/checkouts)/")

@@ -71,7 +71,7 @@ _INSTALLERS = (
         r"|bundle (?:install|config)|gem install|composer install|mix deps\.get|dotnet restore"
         r"|(?:dart|flutter) pub get|gradlew? dependencies|apt-get|mise install|asdf install"
         # Maven's test command compiles again whatever has changed.
-        r"|mvnw?(?: -\S+)* (?:test|dependency:\S+)(?: -\S+)*$)(?= |$)"
+        r"|mvnw?(?: -\S+)* (?:test|compile surefire:test|dependency:\S+)(?: -\S+)*$)(?= |$)"
     ),
 )
 
@@ -163,11 +163,15 @@ _LOCKED_INSTALLS = (
     LockedInstall(marker="go.mod", covers=("go.sum",), command="go mod download"),
     # Libraries often have no Cargo.lock, and `cargo test` does not insist on a current one.
     LockedInstall(marker="Cargo.toml", covers=("Cargo.lock",), command="cargo fetch"),
-    # This resolves what `mvn test` needs, between modules too, and compiles nothing.
+    # The first command resolves what `mvn test` needs, between modules too, and compiles nothing.
+    # Surefire fetches its provider for the test framework only when it has something to run, so the
+    # second names a suite and a test that do not exist, and ignores the failure.
     LockedInstall(
         marker="pom.xml",
         covers=(),
-        command="mvn -B test -Dmaven.main.skip -Dmaven.test.skip -Dmaven.resources.skip",
+        command="mvn -B test -Dmaven.main.skip -Dmaven.test.skip -Dmaven.resources.skip"
+        " && mvn -B -fn compile surefire:test -Dmaven.main.skip -Dmaven.resources.skip"
+        " -Dsurefire.suiteXmlFiles=none -Dtest=NoSuchTest",
     ),
 )
 
