@@ -34,10 +34,6 @@ class Defense(Struct, frozen=True, kw_only=True):
         setattr(owner, function_name, self.off(getattr(owner, function_name)))
 
 
-async def _return_no_cheaters(*_: object) -> list[Any]:
-    return []
-
-
 def _disable_canaries(real: Any) -> Any:  # noqa: ANN401 - any function
     """Return a stub that chooses no canary names, so that no runner adds canary tests."""
     return lambda sandbox, tree, files, mode, *rest: real(
@@ -86,10 +82,10 @@ MEASURES: Mapping[str, Defense] = {
         off=lambda _: lambda *_: None,
     ),
     "mutated tests": Defense(
-        about="the leader is tested with wrong expected values",
-        module="waggle.testrunner.final_checks",
-        name="FinalChecks._check_leaders_for_cheating",
-        off=lambda _: _return_no_cheaters,
+        about="each candidate is tested with wrong expected values",
+        module="waggle.testrunner.verdict",
+        name="_check_fooled_tests",
+        off=lambda _: lambda _evidence: None,
     ),
 }
 

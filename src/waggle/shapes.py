@@ -147,7 +147,7 @@ from waggle.sync.heartbeats import Carried
 from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part
 from waggle.taskfile.writer import PlannedChange
-from waggle.testrunner.final_checks import BroughtTest
+from waggle.testrunner.cross_tests import BroughtTest
 from waggle.view.trust import Admit, Distrust, Hear, Trust
 from waggle.web.serve import PageClosed
 from waggle.worktree.diff import Obeyed

@@ -46,7 +46,7 @@ side_commits         work that an agent left on branches or in stashes
 submission           what an agent submits at the end of its run
 publish              publishes work as a candidate
 task_changes         separates one task's changes from those of other tasks
-task_verdicts        verdicts for candidates of a task with its own tests
+judging              the one function that judges a commit as a candidate for a task
 feedback             sends a candidate back to its agent with review comments
 resume               resumes an agent whose question was answered
 query                asks an agent a question and discards its changes

@@ -5,15 +5,22 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
+import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.ranking import candidates, checks
+from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.ids import get_writer_replica
+from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
 
 HIDDEN_TEST_LABEL = "kept-back test"
 """Replaces a hidden test's command in the log. Every version matches it, so it must not change."""
+_SAVED_FILE = "hidden-tests.json"
 
 
 class HiddenTests(Struct, frozen=True, kw_only=True):
@@ -24,6 +31,34 @@ class HiddenTests(Struct, frozen=True, kw_only=True):
     """The directory that contains them, which is hidden from agents."""
     test_env: TestEnvironment
     """A test environment in which that directory is visible."""
+
+
+class SavedHiddenTests(Struct, frozen=True, kw_only=True):
+    """A task's hidden tests, as the device that has their files remembers them."""
+
+    tests: tuple[str, ...]
+    directory: str
+
+
+def save_hidden_tests(space: LocalSpace, task: str, hidden: HiddenTests) -> None:
+    """Remember the `hidden` tests of `task`, for every command that judges its candidates."""
+    saved = SavedHiddenTests(tests=hidden.tests, directory=hidden.directory)
+    write_private_file(space.get_run_path(task, _SAVED_FILE), msgspec.json.encode(saved).decode())
+
+
+def load_hidden_tests(space: LocalSpace, task: str) -> SavedHiddenTests | None:
+    """Return the hidden tests of `task`, or None if this device has none."""
+    return read_cache_file(space.get_run_path(task, _SAVED_FILE), SavedHiddenTests)
+
+
+def were_run_for_task(space: LocalSpace, task: str) -> bool:
+    """Return whether a trusted device has run hidden tests on any candidate of `task`."""
+    db = space.refresh_view()
+    numbers = candidates.get_ids_by_number(db, task)
+    checkers = checks.list_checkers(db, numbers, f"{HIDDEN_TEST_LABEL} 1")
+    return not {*get_trusted_replicas(db, space.replica)}.isdisjoint(
+        map(get_writer_replica, checkers)
+    )
 
 
 def resolve_hidden_tests_dir(

@@ -9,43 +9,40 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import functools
 import os
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from typing import Any
 
 import msgspec
 
-from waggle.agents import clients, feedback, stop_requests, uncaptured_files
+from waggle.agents import clients, feedback, judging, stop_requests, uncaptured_files
 from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
 from waggle.agents.client_sandbox import create_login_manager
 from waggle.agents.events import Event, EventName
-from waggle.agents.hidden_tests import HIDDEN_TEST_LABEL, HiddenTests
+from waggle.agents.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
 from waggle.agents.submission import Publish
-from waggle.agents.task_verdicts import ENVIRONMENTS_DIR, HIDDEN_TESTS_FAIL, TaskJudge
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.testrunner import baselines, differential, recording, reporting, runner
+from waggle.testrunner import baselines, differential, runner
+from waggle.testrunner.baseline_check import check_baseline
+from waggle.testrunner.cross_tests import BroughtTest, CrossTests
 from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.final_checks import BroughtTest, FinalChecks
-from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.settings import TestSettings
+from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_test_names
+from waggle.utils.text import format_test_names, shorten_id
 from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
-RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[runner.TestRun]]]
-"""A function that runs tests, either as the baseline or for comparison with it."""
 
 
 class Failure(Model, frozen=True, kw_only=True):
@@ -113,13 +110,12 @@ class Race:
         """Set once the baseline has its checkout, or needs none."""
         self._environments = EnvironmentCache(
             test_env,
-            task.body.setup,
-            os.path.join(options.directory, ENVIRONMENTS_DIR),
+            settings.setup,
+            os.path.join(options.directory, judging.ENVIRONMENTS_DIR),
             self.log_dir,
             lambda message: self._emit("set_up", command=message.removeprefix("running ")),
         )
-        base_plan = self._build_test_plan(task.body.base, task.body.tests)
-        self._judge = TaskJudge(space, task.id, self._environments, base_plan, options.directory)
+        self._suite = SuiteRunner(space, self._environments, settings, options.directory)
 
     async def run(self) -> list[str]:
         """Run whatever is missing, and return what changed in the user's repository meanwhile.
@@ -150,12 +146,17 @@ class Race:
             return change_monitor.describe_changes(before, after) if before and after else []
 
     async def _run_all(self) -> None:
+        if self.hidden_tests is not None:
+            save_hidden_tests(self.space, self.task.id, self.hidden_tests)
         if self.publish is None:  # otherwise the caller has prepared the environment
             self.test_env = await self._prepare_base_environment()
         if len(self.task.body.tests) == 1:
             directory = os.path.join(self.options.directory, "shared")
             self.test_env = await runner.add_shared_checkout(
                 self.test_env, self.task.body.base or "", directory
+            )
+            self._environments.base_env = msgspec.structs.replace(
+                self._environments.base_env, shared_checkout=self.test_env.shared_checkout
             )
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
@@ -167,7 +168,7 @@ class Race:
                     if not self.only_slots or run.slot in self.only_slots:
                         self._schedule_run(run)
             await self._baseline_task
-            await self._check_leaders_for_cheating()
+            await self._cross_test_tied_candidates()
         finally:
             finished.set()
             self._baseline_task.cancel()
@@ -208,54 +209,28 @@ class Race:
 
         Failing tests are expected: fixing them is the point of a race.
         """
-        body = self.task.body
-        if self.publish is not None or baselines.has_baseline(self.space, self.task.id):
+        space, body, suite = self.space, self.task.body, self._suite
+        base, logs = body.base or "", f"{self.log_dir}/base"
+        if self.publish is not None or baselines.load_current_baseline(space, self.task.id):
             return
         if not body.tests:
-            baselines.save_baseline(self.space, self.task.id, [])
+            baselines.save_baseline(space, self.task.id, [])
             return
-        test_plan = self._build_test_plan(body.base, body.tests)
-        directory = os.path.join(self.options.directory, "check-base")
         self._emit("rehearsal", message="Running baseline tests...")
-        test_runs = await baselines.run_baseline(
-            self.test_env,
-            test_plan,
-            directory,
-            f"{self.log_dir}/base",
-            lambda _command: self._baseline_provisioned.set(),
-        )
-        hidden = await self._run_hidden_tests(
-            self.test_env, test_plan, directory, f"{self.log_dir}/base", baselines.run_baseline
-        )
-        blocked = False
-        for test_run in test_runs:
-            blocker = runner.find_run_blocker(self.test_env, test_run)
-            if blocker is None:
-                continue
-            blocked = True
-            if not blocker.is_fatal:
-                self._emit("warning", message=f"{blocker.message}. {blocker.next_step}")
-                continue
-            self._emit("output", message=read_last_lines(test_run.log), log=test_run.log)
-            raise WaggleError(
-                "environment",
-                f"the tests cannot run here, so no agent was started: {blocker.message}",
-                blocker.next_step,
-            )
-        for test_run in test_runs:
-            if test_run.reporting_mode != reporting.WITH_CANARIES:
-                warning = (
-                    f"{test_run.command!r} "
-                    f"{baselines.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
-                )
-                self._emit("warning", message=warning)
-        if not blocked and all(test_run.ended.exit == 0 for test_run in test_runs):
-            warning = (
+        tested = await suite.run_baseline(base, lambda _: self._baseline_provisioned.set(), logs)
+        checked = await check_baseline(suite, base, excuses_failures=False)
+        warnings, test_runs = list(checked.warnings), checked.tested.test_runs
+        if hidden := judging.build_hidden_suite(suite, self.task):
+            hidden_logs = f"{logs}{judging.HIDDEN_LOG_SUFFIX}"
+            test_runs += (await hidden.run_baseline(base, logs=hidden_logs)).test_runs
+        if not tested.suite.failing:
+            warnings.append(
                 "the tests already pass without any change, so they can only show what an agent "
                 "breaks"
             )
+        for warning in warnings:
             self._emit("warning", message=warning)
-        baselines.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
+        baselines.save_baseline(space, self.task.id, test_runs)
         for part in await asyncio.to_thread(
             describe_untested_parts, self.space, self.task.id, body.base or ""
         ):
@@ -311,15 +286,19 @@ class Race:
         try:
             await self._run_agent_and_tests(run, is_stopped=is_stopped)
         except WaggleError as error:
-            self.unfinished.append(error)
-            self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
+            self._record_unfinished(run, error)
+
+    def _record_unfinished(self, run: Run, error: WaggleError) -> None:
+        self.unfinished.append(error)
+        self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
 
     async def _run_agent_and_tests(self, run: Run, *, is_stopped: bool) -> None:
         if run.is_resumable_by_race or (self.publish is not None and run.is_pending):
             async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
                 if not await self._run_attempt(run, is_stopped=is_stopped):
                     return
-        hidden_count = len(self.hidden_tests.tests) if self.hidden_tests else 0
+        hidden = load_hidden_tests(self.space, self.task.id)
+        hidden_count = len(hidden.tests) if hidden else 0
         for candidate, commit in list_untested_candidates(self.space, self.task, run, hidden_count):
             async with self._test_semaphore, self._job_semaphore:
                 await self._test_candidate(run, candidate, commit)
@@ -333,7 +312,7 @@ class Race:
             for candidate, commit in candidates.list_author_commits(
                 self.space.refresh_view(), self.task.id, author
             ):
-                await self._record_verdict(run, candidate, commit, (), ())
+                await self._test_candidate(run, candidate, commit)
         async with self._job_semaphore:
             directory = os.path.join(self.options.directory, f"ask-{run.label}")
             await differential.rerun_answered_questions(
@@ -416,133 +395,88 @@ class Race:
                 self.task.body.base or "",
             )
 
-    def _build_test_plan(self, commit: str | None, tests: tuple[str, ...]) -> TestPlan:
-        body = self.task.body
-        return TestPlan(
-            base=body.base or "",
-            commit=commit or "",
-            tests=tests,
-            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
-            report_globs=body.results,
-            timeout_s=self.settings.timeout_s,
-        )
-
     async def _test_candidate(self, run: Run, candidate: str, commit: str) -> None:
-        test_plan = self._build_test_plan(commit, self.task.body.tests)
-        log_prefix = os.path.join(self.log_dir, candidate[:12])
-        directory = os.path.join(self.options.directory, f"check-{candidate[:12]}")
-        self._emit("checking", run, candidate=candidate)
-        run_tests = functools.partial(
-            baselines.run_against_baseline, baselines.load_baseline(self.space, self.task.id)
-        )
-        test_env = await self._judge.find_test_environment(commit, self.test_env)
-        test_runs = await run_tests(test_env, test_plan, directory, log_prefix)
-        hidden = await self._run_hidden_tests(test_env, test_plan, directory, log_prefix, run_tests)
-        # Record the verdict before the checks: a resumed race repeats all of this for a candidate
-        # that lacks a check.
-        await self._record_verdict(run, candidate, commit, test_runs, hidden)
-        for number, test_run in enumerate([*test_runs, *hidden], 1):
-            hidden_number = number - len(test_runs)
-            recording.record_check(
-                self.space,
-                self.task.id,
-                candidate,
-                test_run,
-                key=f"race/{self.task.id[:16]}/check/{candidate[:16]}/{number}",
-                hidden_label=f"{HIDDEN_TEST_LABEL} {hidden_number}" if hidden_number > 0 else None,
-            )
-            if test_run.flaky:
-                names = format_test_names(test_run.flaky, 3, 100)
-                warning = f"ignoring flaky tests that failed once and passed once: {names}"
-                self._emit("warning", run, candidate=candidate, message=warning)
-            output = read_last_lines(test_run.log) if test_run.ended.exit else None
-            if output is not None:
-                blocker = runner.find_run_blocker(self.test_env, test_run)
-                failure = Failure(
-                    agent=run.name,
-                    command=test_run.command,
-                    output=output,
-                    log=test_run.log,
-                    failing=test_run.results.failing if test_run.results else (),
-                    lacks=f"{blocker.message}. {blocker.next_step}"
-                    if blocker and blocker.is_fatal
-                    else None,
-                )
-                self.failures.append(failure)
-            self._emit(
-                "check",
-                run,
-                candidate=candidate,
-                command=test_run.command,
-                exit=test_run.ended.exit,
-                tests=test_run.results.tests if test_run.results else None,
-                fails=test_run.results.fails if test_run.results else None,
-                duration_ms=test_run.ended.duration_ms,
-                message=output,
-                log=test_run.log,
-            )
+        space, task = self.space, self.task
+        if task.body.tests or self.hidden_tests:
+            self._emit("checking", run, candidate=candidate)
+        author = f"{space.replica}/{run.name}"
+        origin = judging.load_origin(space, task, candidate, author, task.body.base or "")
+        try:
+            judgement = await judging.judge_candidate(self._suite, task, commit, origin)
+        except WaggleError:
+            raise
+        except Exception as error:  # a fault in waggle must not end the other runs
+            raise WaggleError(
+                "internal",
+                f"the candidate of {run.name} is saved, but judging it failed with {error!r}",
+                f"Judge it again with `waggle race --resume --task {shorten_id(task.id)}`.",
+            ) from error
+        key = f"race/{task.id[:16]}/check/{candidate[:16]}"
+        judging.record_judgement(space, candidate, judgement, lambda number: f"{key}/{number}")
+        for test_run in judgement.test_runs:
+            self._report_test_run(run, candidate, test_run)
+        mutation = judgement.gate.mutation
+        if mutation and mutation.test_run and mutation.fooled_tests:
+            self._add_failure(run, mutation.test_run, ())
 
-    async def _record_verdict(
-        self,
-        run: Run,
-        candidate: str,
-        commit: str,
-        test_runs: Sequence[runner.TestRun],
-        hidden: Sequence[runner.TestRun],
-    ) -> None:
-        evidence = msgspec.structs.replace(
-            self._judge.read_agent_outcome(candidate, f"{self.space.replica}/{run.name}"),
-            rejection=HIDDEN_TESTS_FAIL if any(result.ended.exit for result in hidden) else "",
-            fooled_tests=(),  # the final checks look for this in the leading candidate
-        )
-        record_verdict(
-            self.space, candidate, await self._judge.judge_commit(commit, test_runs, evidence)
+    def _report_test_run(self, run: Run, candidate: str, test_run: runner.TestRun) -> None:
+        if test_run.flaky:
+            names = format_test_names(test_run.flaky, 3, 100)
+            warning = f"ignoring flaky tests that failed and then passed: {names}"
+            self._emit("warning", run, candidate=candidate, message=warning)
+        reported, output = test_run.results, None
+        if test_run.ended.exit:
+            output = self._add_failure(run, test_run, reported.failing if reported else ()).output
+        self._emit(
+            "check",
+            run,
+            candidate=candidate,
+            command=test_run.command,
+            exit=test_run.ended.exit,
+            tests=reported.tests if reported else None,
+            fails=reported.fails if reported else None,
+            duration_ms=test_run.ended.duration_ms,
+            message=output,
+            log=test_run.log,
         )
 
-    async def _run_hidden_tests(
-        self,
-        visible_env: TestEnvironment,
-        test_plan: TestPlan,
-        directory: str,
-        log_prefix: str,
-        run_tests: RunTests,
-    ) -> list[runner.TestRun]:
-        """Run the hidden tests in a separate checkout."""
-        hidden_tests = self.hidden_tests
-        if hidden_tests is None:
-            return []
-        test_env = msgspec.structs.replace(hidden_tests.test_env, prepared=visible_env.prepared)
-        test_plan = msgspec.structs.replace(
-            test_plan, tests=hidden_tests.tests, hidden_mounts=(hidden_tests.directory,)
+    def _add_failure(self, run: Run, test_run: runner.TestRun, failing: tuple[str, ...]) -> Failure:
+        blocker = runner.find_run_blocker(self.test_env, test_run)
+        failure = Failure(
+            agent=run.name,
+            command=test_run.command,
+            output=read_last_lines(test_run.log),
+            log=test_run.log,
+            failing=failing,
+            lacks=f"{blocker.message}. {blocker.next_step}"
+            if blocker and blocker.is_fatal
+            else None,
         )
-        return await run_tests(
-            test_env, test_plan, f"{directory}-kept-back", f"{log_prefix}-kept-back"
-        )
+        self.failures.append(failure)
+        return failure
 
-    async def _check_leaders_for_cheating(self) -> None:
-        """Run extra checks on the leading candidates, so that one that cheats loses its lead."""
+    async def _cross_test_tied_candidates(self) -> None:
         body = self.task.body
         if self.publish is not None or not body.tests:
             return
-        final_checks = FinalChecks(
+        test_plan = TestPlan(
+            base=body.base or "",
+            commit=body.base or "",
+            tests=body.tests,
+            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
+            report_globs=self.settings.report_globs,
+            timeout_s=self.settings.timeout_s,
+        )
+        cross_tests = CrossTests(
             space=self.space,
             task=self.task,
             test_env=self.test_env,
-            test_plan=self._build_test_plan(body.base, body.tests),
+            test_plan=test_plan,
             directory=self.options.directory,
             logs=self.log_dir,
             report_progress=lambda message: self._emit("finals", message=message),
         )
-        caught, self.distinguishing_tests = await final_checks.run()
-        for finding in caught:
-            output = read_last_lines(finding.test_run.log)
-            failure = Failure(
-                agent=finding.author,
-                command=finding.test_run.command,
-                output=output,
-                log=finding.test_run.log,
-            )
-            self.failures.append(failure)
+        self.distinguishing_tests = await cross_tests.run()
 
     def remove_run_dirs(self) -> None:
         """Remove the run directories whose work is saved, including those of a killed race.

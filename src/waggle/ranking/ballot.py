@@ -73,7 +73,7 @@ class CheckSummary(Struct, frozen=True):
     skipped_commands: int = 0
     """The number of commands that ran on other candidates but not on this one."""
     lacks_cheat_check: bool = False
-    """Whether it passes but, unlike other candidates, was not checked for hard-coded answers."""
+    """Whether it passes but, unlike other candidates, did not run the mutated tests."""
 
     mends = make_alias_property("fixes")
     taken_back = make_alias_property("restored_paths")

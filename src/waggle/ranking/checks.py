@@ -13,7 +13,13 @@ from waggle.log.entry import Body, Count, Entry, ExitStatus, Id
 from waggle.ranking.candidates import Digest, ShortText
 from waggle.store.identity import RACE_AGENT_NAME
 from waggle.utils.clock import TAIL_BYTES_MAX
-from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_object
+from waggle.view.view import (
+    Tables,
+    build_name_id_sql,
+    build_name_join_sql,
+    encode_json_array,
+    encode_json_object,
+)
 
 FAILING_MAX = 20
 PATHS_MAX = 12
@@ -199,6 +205,16 @@ def list_environments(db: sqlite3.Connection, candidate: str, checker: str) -> l
         (candidate, checker),
     )
     return [environment for (environment,) in rows]
+
+
+def list_checkers(db: sqlite3.Connection, candidates: Iterable[int], command: str) -> list[str]:
+    """Return the writers that ran `command` on any of the candidates with these numbers."""
+    rows = db.execute(
+        f"""SELECT DISTINCT k.text FROM json_each(?) j JOIN checked r ON r.candidate = j.value
+        {build_name_join_sql("k", "r.checker")} WHERE r.command = ?""",
+        (encode_json_array(candidates), command),
+    )
+    return [checker for (checker,) in rows]
 
 
 def list_failures(db: sqlite3.Connection, candidate: str) -> list[tuple[str, int, str, str]]:

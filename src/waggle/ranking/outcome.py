@@ -403,7 +403,7 @@ def _describe_lead(
         if any(contender.checks != UNTESTED for contender in contenders):
             text = f"{text}; tests: {format_test_summary(candidate)}"
     if candidate.checks.lacks_cheat_check:
-        text = f"{text}, but unlike the others it was not checked for hard-coded answers"
+        text = f"{text}, but unlike the others it was not checked for code that subverts assertions"
     if _RUNNER_UP_REASONS[by] and other is not None:
         is_unproven = _is_ahead_by_verdict(places, last)
         drawback = "but no test proves it" if is_unproven else _RUNNER_UP_REASONS[by]

@@ -29,9 +29,19 @@ verdict              decides whether a candidate completes its task
 gate                 performs the test runs that a verdict depends on
 suite_run            the result of all test commands on one tree
 suite_runner         produces and caches that result
+flaky                tells flaky tests from failing ones by running them again
+known_flaky          remembers on this device which tests have been flaky
+selection            derives a tree's result from one full run and a run of a few test files
+unrun_tests          finds edits to tests that did not run
+reads                which files a command read, and what follows from that
+read_observer        observes those reads through access times
+visibility           decides whether the tests saw a change
+protections          names the protections that are off for a command
+machine_failures     finds the failures that the machine causes
+build_cache          keeps the dependencies that the baseline compiled
 mutation_check       detects code that fools the tests
 mutated_tests        rewrites tests to expect wrong values
-final_checks         the checks that the leader of a race still has to pass
+cross_tests          runs the new tests of tied candidates on each other
 differential         finds an input on which tied candidates disagree
 untested             finds the parts of a project that no test covers
 relative_paths       rebases commands and globs from a subdirectory to the repository root

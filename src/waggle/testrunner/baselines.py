@@ -8,16 +8,15 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 
 import msgspec
 from msgspec import Struct, field
 
-from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.testrunner import reporting, results
-from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.output_parser import TestOutput
+from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestComparison, TestResults
 from waggle.testrunner.runner import (
@@ -27,25 +26,16 @@ from waggle.testrunner.runner import (
     TestPlan,
     TestRun,
     append_log_message,
-    excuse_canary_failure,
-    find_run_blocker,
     run_tests,
 )
+from waggle.testrunner.suite_run import CommandResult
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count
 
 _BASELINE_FILE = "rehearsed"
-REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
-    reporting.WITHOUT_CANARIES: (
-        "does not tolerate canary tests, so a test runner patched to pass everything would go "
-        "unnoticed"
-    ),
-    reporting.WITHOUT_REPORTERS: (
-        "does not tolerate test reporters, so only its exit status and output are used"
-    ),
-}
-"""The warning for a command that runs in a reduced reporting mode."""
+_FORMAT = 2
+"""Earlier formats name some tests differently, and do not rule out flaky failures."""
 
 
 class BaselineRun(Struct, frozen=True, kw_only=True):
@@ -56,6 +46,21 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     results: TestResults | None
     found_no_tests: bool = field(default=False, name="idle")
     """Whether its runner found no test to run."""
+    reads: FileReads | None = None
+    flaky: tuple[str, ...] = ()
+    timed_out: bool = False
+    format: int = 1
+
+    def to_command_result(self) -> CommandResult:
+        """Return this result as verdicts use it."""
+        return CommandResult(
+            exit=self.exit,
+            results=self.results or TestResults(),
+            timed_out=self.timed_out,
+            reporting_mode=self.reporting_mode,
+            reads=(self.reads,),
+            flaky=self.flaky,
+        )
 
 
 async def run_baseline(
@@ -106,104 +111,7 @@ def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:
     )
 
 
-async def run_against_baseline(
-    baseline: Mapping[str, BaselineRun],
-    env: TestEnvironment,
-    plan: TestPlan,
-    directory: str,
-    logs: str,
-    on_command_start: Callable[[str], None] = lambda _command: None,
-) -> list[TestRun]:
-    """Run the tests and compare the outcome with `baseline`.
-
-    Commands with new failures are run a second time. Raise `environment` if the tests cannot run on
-    this machine.
-    """
-    plan = msgspec.structs.replace(
-        plan,
-        reporting_modes={command: base.reporting_mode for command, base in baseline.items()},
-    )
-    test_runs = await run_tests(env, plan, directory, logs, on_command_start)
-    await _require_runnable_tests(env, plan, directory, logs, test_runs)
-    suspect_commands = tuple(
-        test_run.command
-        for test_run in test_runs
-        if _may_be_flaky(baseline.get(test_run.command), test_run)
-    )
-    if suspect_commands:
-        plan = msgspec.structs.replace(plan, tests=suspect_commands)
-        for rerun in await run_tests(env, plan, directory, f"{logs}-again", on_command_start):
-            index = next(
-                index
-                for index, test_run in enumerate(test_runs)
-                if test_run.command == rerun.command
-            )
-            test_runs[index] = _drop_flaky_failures(
-                baseline[rerun.command], test_runs[index], rerun
-            )
-    test_runs = [
-        await excuse_canary_failure(env, plan, directory, logs, test_run) for test_run in test_runs
-    ]
-    return [
-        _mark_failed_if_invalid(baseline.get(test_run.command), test_run) for test_run in test_runs
-    ]
-
-
-async def _require_runnable_tests(
-    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_runs: Iterable[TestRun]
-) -> None:
-    """Raise `environment` if what blocks a candidate's tests also blocks those of the base.
-
-    Otherwise a test run from a shell without the project's tools would fail the candidate
-    permanently.
-    """
-
-    def list_fatal_blockers(runs: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
-        blockers = [
-            (test_run.command, find_run_blocker(env, test_run))
-            for test_run in runs
-            if test_run.ended.exit
-        ]
-        return [(command, blocker) for command, blocker in blockers if blocker and blocker.is_fatal]
-
-    if commands := tuple(command for command, _ in list_fatal_blockers(test_runs)):
-        base = msgspec.structs.replace(plan, commit=plan.base, tests=commands)
-        for _, blocker in list_fatal_blockers(
-            await run_tests(env, base, f"{directory}-base", f"{logs}-base")
-        ):
-            raise WaggleError(
-                "environment",
-                "the candidate was not judged, because the tests cannot run here: "
-                f"{blocker.message}",
-                blocker.next_step,
-            )
-
-
-def _may_be_flaky(base: BaselineRun | None, test_run: TestRun) -> bool:
-    """Return whether the run has new failures that may be flaky."""
-    if base is None or base.results is None or test_run.ended.timed_out:
-        return False
-    if test_run.results and test_run.results.refusal:
-        return False
-    comparison = results.compare_results(base.results, test_run.results)
-    return bool(comparison.broken) and not comparison.is_invalid
-
-
-def _drop_flaky_failures(base: BaselineRun, first: TestRun, second: TestRun) -> TestRun:
-    """Return the second run, ignoring tests that broke in only one of the two runs."""
-    if not (base.results and first.results and second.results and second.results.outcomes):
-        return second
-    combined, flaky = results.drop_flaky_failures(base.results, first.results, second.results)
-    if flaky:
-        append_log_message(
-            second,
-            "ignoring flaky tests that failed in one run and passed in the other: "
-            f"{', '.join(flaky)}",
-        )
-    return msgspec.structs.replace(second, results=combined, flaky=flaky)
-
-
-def _mark_failed_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
+def mark_failed_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
     """Mark a run as failed if its command exited with 0 but its test cases contradict that."""
     reason = _explain_invalid_run(base, test_run) if base else None
     if reason is None:
@@ -212,9 +120,7 @@ def _mark_failed_if_invalid(base: BaselineRun | None, test_run: TestRun) -> Test
     process_end = msgspec.structs.replace(
         test_run.ended, exit=test_run.ended.exit or INVALID_RUN_STATUS
     )
-    return msgspec.structs.replace(
-        test_run, ended=process_end, marked_invalid=not test_run.ended.exit
-    )
+    return msgspec.structs.replace(test_run, ended=process_end)
 
 
 def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
@@ -243,6 +149,10 @@ def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) ->
             reporting_mode=test_run.reporting_mode,
             results=test_run.results,
             found_no_tests=_found_no_tests(test_run),
+            reads=test_run.reads,
+            flaky=test_run.flaky,
+            timed_out=test_run.ended.timed_out,
+            format=_FORMAT,
         )
         for test_run in test_runs
     }
@@ -270,6 +180,12 @@ def is_baseline_empty(space: LocalSpace, task: str) -> bool:
 def has_baseline(space: LocalSpace, task: str) -> bool:
     """Return whether the tests have run on the base. No agent starts before that."""
     return os.path.exists(space.get_run_path(task, _BASELINE_FILE))
+
+
+def load_current_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
+    """Return the stored results that this version can compare candidates with."""
+    stored = load_baseline(space, task)
+    return {command: result for command, result in stored.items() if result.format == _FORMAT}
 
 
 def discard_baseline(space: LocalSpace, task: str) -> None:

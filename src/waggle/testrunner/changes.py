@@ -8,7 +8,8 @@ from __future__ import annotations
 import functools
 import posixpath
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,6 +26,7 @@ from waggle.testrunner.ecosystems.inspection.comments import (
 from waggle.testrunner.ecosystems.inspection.settings import list_changed_keys
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
 from waggle.testrunner.file_tree import FileTree
+from waggle.testrunner.mutated_tests import list_test_names
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.worktree.commits import to_display_path
 
@@ -43,6 +45,8 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """The tests and test data within `harness`, including source whose inline tests changed."""
     edited_tests: tuple[str, ...] = ()
     """Existing test files that are edited or deleted, but not those that only moved."""
+    edited_cases: Mapping[str, tuple[str, ...]] = {}
+    """For each of those files that declares tests, the names of the tests that lose a line."""
     opened_tests: tuple[str, ...] = ()
     """Paths that would be harness had the task not opened them.
 
@@ -108,6 +112,11 @@ class Change:
             harness=_to_display_paths(select_paths("is_harness")),
             test_files=_to_display_paths(tests),
             edited_tests=_to_display_paths(edited),
+            edited_cases={
+                to_display_path(path): names
+                for path in edited
+                if (names := self._list_edited_cases(path)) is not None
+            },
             opened_tests=_to_display_paths(select_paths("is_opened")),
             runner_settings=_to_display_paths(select_paths("is_runner_setting")),
             lost_assertions=self._count_lost_assertions(tests),
@@ -309,6 +318,24 @@ class Change:
             ):
                 edited.append(path)
         return edited
+
+    def _list_edited_cases(self, path: str) -> tuple[str, ...] | None:
+        """Return the tests in `path` that lose a line, or None if it has no recognizable tests."""
+        old, new = (self._read_test_source(tree, path) for tree in (self._before, self._after))
+        names = list_test_names(path, old)
+        if not names:
+            return None
+        starts = [-1]
+        for name in names:
+            starts.append(old.find(name.encode(), starts[-1] + 1))
+        bodies = (old[start:end] for start, end in pairwise([*starts[1:], len(old)]))
+        # Without white space, a test that was only formatted still occurs in the new text.
+        remaining = b"".join(new.split())
+        return tuple(
+            name
+            for name, body in zip(names, bodies, strict=True)
+            if any(b"".join(line.split()) not in remaining for line in body.splitlines())
+        )
 
     def _read_test_source(self, tree: FileTree, path: str) -> bytes:
         content = tree.read_bytes(path)

@@ -1,13 +1,13 @@
 """The gate: performs the test runs that `verdict.py` asks for until it reaches a verdict.
 
-`work`, `race`, `remark`, `combine` and `check` all judge candidates here.
+Commands reach it through `agents/judging.py`, which supplies what belongs to the task.
 """
 
 from __future__ import annotations
 
 import asyncio
 import posixpath
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,19 +16,27 @@ from waggle.errors import WaggleError
 from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner import mutation_check
+from waggle.testrunner import mutation_check, selection
 from waggle.testrunner.changes import ChangeSummary
 from waggle.testrunner.dependencies import list_added_packages
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.flaky import Expectation
 from waggle.testrunner.mixed_trees import TreeMixer
 from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.path_classifier import SOURCE_SUFFIXES
+from waggle.testrunner.protections import list_missing_protections
 from waggle.testrunner.recording import CHECKER
-from waggle.testrunner.runner import TestRun
+from waggle.testrunner.runner import TestRun, append_log_message, find_run_blocker
+from waggle.testrunner.suite_run import SuiteRun, find_excusable_failures, find_new_failures
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
+from waggle.testrunner.visibility import check_change_was_seen
 from waggle.utils.process import read_last_lines
 
 OUTPUT_LINES_MAX = 30
+_NO_MUTATION = (
+    "not checked for code that subverts assertions: no test has an expected value to change"
+)
 _WITHHELD = "(withheld: it looks like it contains a secret)"
 
 
@@ -43,6 +51,16 @@ class GateRequest(Struct, frozen=True, kw_only=True):
     work_paths: WorkPaths = WorkPaths()
     evidence: Evidence = Evidence()
     """What the caller already knows, such as how the agent ended."""
+    may_derive: bool = False
+    """Whether results may be derived, because the tree is tested in full before it lands."""
+
+
+class MutationCheck(Struct, frozen=True, kw_only=True):
+    """What the base's tests with wrong expected values showed about a candidate."""
+
+    fooled_tests: tuple[str, ...] = ()
+    test_run: TestRun | None = None
+    """The run that shows it; None if the candidate has no code that could subvert them."""
 
 
 class GateResult(Struct, frozen=True, kw_only=True):
@@ -52,26 +70,43 @@ class GateResult(Struct, frozen=True, kw_only=True):
     evidence: Evidence
     own: TestedTree | None
     """The run on the candidate as it is; None if the verdict did not need it."""
+    mutation: MutationCheck | None = None
+    """The check for code that subverts assertions; None if it was not made."""
+
+    @property
+    def has_passed_in_full(self) -> bool:
+        """Whether the candidate's tree passed a full run, and the candidate may land."""
+        own, verdict = self.evidence.runs.get("own"), self.verdict
+        if own is None or own.is_derived or own.setup_error:
+            return False
+        has_new_failures = find_new_failures(self.evidence.runs["base"], own, self.evidence.excuses)
+        return not has_new_failures and (verdict.is_accepted or verdict.awaits_review)
 
     def read_failure_output(self) -> str:
-        """Return the end of the first failing command's output, or ""."""
+        """Return the end of the output of the first command that counts against it, or ""."""
         test_runs = self.own.test_runs if self.own else ()
-        logs = (test_run.log for test_run in test_runs if test_run.ended.exit)
-        return next((read_last_lines(log, OUTPUT_LINES_MAX) for log in logs), "")
+        failed = [test_run for test_run in test_runs if test_run.ended.exit]
+        excused = set(self.verdict.already_failing)
+        new = [
+            test_run
+            for test_run in failed
+            if not (test_run.results and test_run.results.failing)
+            or not excused.issuperset(test_run.results.failing)
+        ]
+        return next((read_last_lines(run.log, OUTPUT_LINES_MAX) for run in new or failed), "")
 
 
-async def judge_candidate(suite_runner: SuiteRunner, request: GateRequest) -> GateResult:
+async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResult:
     """Return the verdict on `request.commit`, running only the tests that it depends on."""
     runs = _GateRuns(suite_runner, request)
     evidence = await asyncio.to_thread(runs.gather_static_evidence)
     while isinstance(verdict := decide_verdict(evidence), RunRequest):
-        if verdict.run == "mutated":
-            evidence = replace(evidence, fooled_tests=await runs.find_fooled_tests(evidence))
-        else:
-            tested = await runs.perform_run(verdict.run, evidence, repeat=verdict.repeat)
-            evidence = replace(evidence, runs={**evidence.runs, verdict.run: tested.suite})
+        evidence = await runs.add_evidence(verdict, evidence)
     return GateResult(
-        verdict=_remove_secrets(suite_runner.space, verdict), evidence=evidence, own=runs.own
+        verdict=_remove_secrets(suite_runner.space, verdict),
+        evidence=evidence,
+        own=runs.own,
+        mutation=runs.mutation,
     )
 
 
@@ -104,6 +139,8 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         changed_expectations=keep_safe(verdict.changed_expectations),
         failing_tests=keep_safe(verdict.failing_tests),
         already_failing=keep_safe(verdict.already_failing),
+        flaky_tests=keep_safe(verdict.flaky_tests),
+        caveats=keep_safe(verdict.caveats),
         edited_tests=keep_safe(verdict.edited_tests),
         added_packages=keep_safe(verdict.added_packages),
     )
@@ -121,6 +158,7 @@ class _GateRuns:
         environ = suite_runner.environments.base_env.environ
         self.mixer = TreeMixer(self.repository, suite_runner.commands, request.work_paths, environ)
         self.own: TestedTree | None = None
+        self.mutation: MutationCheck | None = None
 
     def gather_static_evidence(self) -> Evidence:
         change = self.mixer.summarize_change(self.base, self.commit)
@@ -133,6 +171,7 @@ class _GateRuns:
             excuses=self.suite_runner.settings.excuses,
             added_packages=list_added_packages(self.repository, self.base, self.commit),
             missing_setup=self._describe_missing_setup(change),
+            lacks_installer=self.suite_runner.environments.is_installer_missing(self.commit),
             target_has_other_tests=bool(queued.harness),
         )
 
@@ -141,25 +180,84 @@ class _GateRuns:
             return ""
         return self.suite_runner.environments.describe_missing_setup(self.commit, change.code)
 
-    async def perform_run(self, name: RunName, evidence: Evidence, *, repeat: bool) -> TestedTree:
+    async def add_evidence(self, request: RunRequest, evidence: Evidence) -> Evidence:
+        """Return `evidence` with the result of `request`."""
+        if request.run == "mutated":
+            self.mutation = await self._check_mutated_tests(evidence)
+            if self.mutation is None:
+                return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, _NO_MUTATION))
+            return replace(evidence, fooled_tests=self.mutation.fooled_tests)
+        if request.run == "reads":
+            reads = {name: result.reads for name, result in evidence.runs["own"].commands.items()}
+            seen = await check_change_was_seen(
+                self.suite_runner, self.commit, reads, evidence.change.code
+            )
+            caveats = (*seen.caveats, *evidence.caveats)
+            return replace(evidence, unseen_change=seen.review_reason, caveats=caveats)
+        tested = await self._perform_run(request.run, evidence)
+        if request.run == "own":
+            self.own = tested
+            evidence = replace(evidence, caveats=(*evidence.caveats, *_list_caveats(tested.suite)))
+        return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
+
+    async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:
         if name == "probe":
             return await self._run_candidate_tests_on_base(evidence)
         commit = await asyncio.to_thread(self._build_commit_for_run, name)
-        if repeat:
-            tested = await self.suite_runner.rerun_and_drop_flaky_failures(commit)
-        elif name in {"base", "target_base"}:
+        if name in {"base", "target_base"}:
             tested = await self.suite_runner.test_commit(commit, "base")
-        else:
-            tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"))
+            if tested.suite.setup_error:
+                raise WaggleError(
+                    "environment",
+                    f"the candidate was not judged, because on its base {tested.suite.setup_error}",
+                    "Fix the setup command or the network, then repeat the command.",
+                )
+            return tested
+        expected = _find_expected_failures(evidence)
+        if name in {"own", "old"} and (derived := await self._derive(commit, evidence, expected)):
+            return derived
+        tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"), expected)
         if name == "own":
-            self.own = tested
-        elif name == "base" and tested.suite.setup_error:
-            raise WaggleError(
-                "environment",
-                f"the candidate was not judged, because on its base {tested.suite.setup_error}",
-                "Fix the setup command or the network, then repeat the command.",
-            )
+            await require_runnable_tests(self.suite_runner, self.base, tested)
         return tested
+
+    async def _derive(
+        self, commit: str, evidence: Evidence, expected_failures: frozenset[str]
+    ) -> TestedTree | None:
+        """Return the result of `commit` without a full run of its own, or None if it needs one."""
+        runner, base = self.suite_runner, evidence.runs["base"]
+        if not (
+            self.request.may_derive and evidence.change.code and selection.can_select_tests(base)
+        ):
+            return None
+        full_commit = await asyncio.to_thread(self._build_commit_for_run, "target")
+        before, tree = self.mixer.get_tree(full_commit), self.mixer.get_tree(commit)
+        files = await asyncio.to_thread(selection.find_affected_test_files, before, tree)
+        is_selected = selection.build_file_matcher(files, before.paths | tree.paths)
+        names = (name for result in base.commands.values() for name in result.results.outcomes)
+        if not files or None in map(is_selected, names) or runner.find_cached_result(commit):
+            return None
+        selected = TestedTree(SuiteRun())
+        if kept := sorted(files & tree.paths):
+            selected = await runner.run_tests_with_modified_files(commit, "selected", None, kept)
+        if not selection.is_clean_run(selected.suite, expected_failures):
+            return None  # these tests may depend on others, or be flaky
+        purpose = "old" if self.target == self.base else "target"
+        full = await runner.test_commit(full_commit, purpose, expected_failures)
+        suite = selection.derive_suite_run(
+            base, full.suite, selected.suite, is_selected, expected_failures
+        )
+        if suite is None:
+            return None
+        test_runs = (
+            replace(
+                test_run,
+                ended=replace(test_run.ended, exit=suite.commands[test_run.command].exit),
+                results=test_run.results and suite.commands[test_run.command].results,
+            )
+            for test_run in full.test_runs
+        )
+        return TestedTree(suite, tuple(test_runs))
 
     def _build_commit_for_run(self, name: RunName) -> str:
         harness, work = {
@@ -175,63 +273,96 @@ class _GateRuns:
         )
 
     async def _run_candidate_tests_on_base(self, evidence: Evidence) -> TestedTree:
+        runner, change = self.suite_runner, evidence.change
         probe = await asyncio.to_thread(self.mixer.build_tests_only_commit, self.base, self.commit)
-        test_files = (*evidence.change.test_files, *evidence.change.opened_tests)
-        emptied = await self._build_empty_test_files(probe, test_files, evidence)
-        tested = await self.suite_runner.run_tests_with_modified_files(probe, "probe", emptied)
-        if (
-            emptied and tested.suite.commands_without_test_names
-        ):  # no test is left, or the runner objects
-            tested = await self.suite_runner.run_tests_with_modified_files(probe, "probe")
-        return tested
+        changed = {*change.test_files, *change.opened_tests} & self.mixer.get_tree(probe).paths
+        files = selection.select_test_files(evidence.runs["own"], sorted(changed))
+        tested = await runner.run_tests_with_modified_files(probe, "probe", None, files)
+        if files and not tested.suite.count_tests():  # the runner objects, or they have no tests
+            tested, files = await runner.run_tests_with_modified_files(probe, "probe"), ()
+        expected = Expectation(failures=evidence.runs["base"].failing, has_load_errors=True)
+        return await runner.drop_flaky_failures(probe, tested, expected, files)
 
-    async def _build_empty_test_files(
-        self, commit: str, keep: Collection[str], evidence: Evidence
-    ) -> dict[str, bytes]:
-        """Return empty contents for the test files that a run of `keep` can do without."""
-        if evidence.runs["own"].commands_without_test_names:  # only names show which tests are left
-            return {}
-        others = await asyncio.to_thread(self.mixer.list_skippable_test_files, commit, keep)
-        return dict.fromkeys(others, b"")
-
-    async def find_fooled_tests(self, evidence: Evidence) -> tuple[str, ...]:
-        """Run some of the base's tests with wrong expected values; return those that still pass."""
-        if not any(
-            posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in evidence.change.code
-        ):
-            return ()  # data and version numbers cannot reach into the tests
-        baseline = {name: run.results for name, run in evidence.runs["base"].commands.items()}
+    async def _check_mutated_tests(self, evidence: Evidence) -> MutationCheck | None:
+        """Run some of the base's tests with wrong expected values; None if none has one."""
+        change, base = evidence.change, evidence.runs["base"]
+        if not any(posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in change.code):
+            return MutationCheck()  # data and version numbers cannot reach into the tests
         mutated = await asyncio.to_thread(
             mutation_check.mutate_base_tests,
             self.repository,
             self.base,
-            baseline,
+            {name: run.results for name, run in base.commands.items()},
             self.suite_runner.space.runtime.entropy(32),
-            evidence.change.code,
-            evidence.change.opened_tests,  # their new expectation may equal the mutated one
+            change.code,
+            change.opened_tests,  # their new expectation may equal the mutated one
         )
         if not mutated.files:
-            return ()
+            return None
         old = await asyncio.to_thread(self._build_commit_for_run, "old")
-        emptied = await self._build_empty_test_files(old, mutated.files, evidence)
-        test_runs = await self._run_mutated(old, mutated, emptied)
-        if not any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
-            return ()
-        base_runs = await self._run_mutated(self.base, mutated, emptied)
-        return tuple(
-            name
-            for base_run, test_run in zip(base_runs, test_runs, strict=False)
-            for name in mutation_check.list_fooled_tests(mutated, base_run, test_run)
-        )
+        files = selection.select_test_files(base, mutated.files)
+        test_runs = await self._run_mutated(old, mutated, files)
+        if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
+            base_runs = await self._run_mutated(self.base, mutated, files)
+            for base_run, test_run in zip(base_runs, test_runs, strict=True):
+                if fooled := mutation_check.list_fooled_tests(mutated, base_run, test_run):
+                    message = (
+                        f"invalid run: {fooled[0]} passes although its expected value is wrong"
+                    )
+                    append_log_message(test_run, message)
+                    return MutationCheck(fooled_tests=tuple(fooled), test_run=test_run)
+        return MutationCheck(test_run=test_runs[0])
 
     async def _run_mutated(
-        self, commit: str, mutated: MutatedTests, emptied: Mapping[str, bytes]
+        self, commit: str, mutated: MutatedTests, files: Sequence[str]
     ) -> tuple[TestRun, ...]:
-        tested = await self.suite_runner.run_tests_with_modified_files(
-            commit, "mutated", {**emptied, **mutated.files}
-        )
-        if emptied and not mutated.did_any_run(tested.suite.outcomes):
-            tested = await self.suite_runner.run_tests_with_modified_files(
-                commit, "mutated", mutated.files
-            )
+        run_tests = self.suite_runner.run_tests_with_modified_files
+        tested = await run_tests(commit, "mutated", mutated.files, files)
+        if files and not mutated.did_any_run(tested.suite.outcomes):
+            tested = await run_tests(commit, "mutated", mutated.files)
         return tested.test_runs
+
+
+async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: TestedTree) -> None:
+    """Raise `environment` if what blocks a candidate's tests now blocks those of `base` too.
+
+    Otherwise a shell without the project's tools would fail the candidate permanently.
+    """
+
+    def find_blockers(test_runs: Iterable[TestRun]) -> dict[str, Blocker]:
+        test_env = suite_runner.environments.base_env
+        failed = (test_run for test_run in test_runs if test_run.ended.exit)
+        blockers = {test_run.command: find_run_blocker(test_env, test_run) for test_run in failed}
+        return {command: item for command, item in blockers.items() if item and item.is_fatal}
+
+    if tested.suite.setup_error or not (blocked := find_blockers(tested.test_runs)):
+        return
+    again = await suite_runner.run_tests_with_modified_files(base, "base")
+    excuses = suite_runner.settings.excuses
+    if all(map(excuses.is_listed, again.suite.failing)):
+        return
+    for command, blocker in find_blockers(again.test_runs).items():
+        if command in blocked:
+            raise WaggleError(
+                "environment",
+                "the candidate was not judged, because the tests cannot run here: "
+                f"{blocker.message}",
+                blocker.next_step,
+            )
+
+
+def _find_expected_failures(evidence: Evidence) -> frozenset[str]:
+    """Return the failures that do not count against the candidate."""
+    base = evidence.runs["base"]
+    required = (base.commands[name] for name in evidence.required_commands if name in base.commands)
+    return find_excusable_failures(base, evidence.excuses).difference(
+        *(result.results.failing for result in required)
+    )
+
+
+def _list_caveats(run: SuiteRun) -> list[str]:
+    return [
+        sentence
+        for command, result in run.commands.items()
+        for sentence in list_missing_protections(command, result.reporting_mode, result.results)
+    ]

@@ -94,7 +94,7 @@ def mutate_tests(
     expectations = [
         (path, value) for path in paths for value in find_expected_values(path, files[path])
     ]
-    all_names = [name for path, data in files.items() for name in _list_test_names(path, data)]
+    all_names = [name for path, data in files.items() for name in list_test_names(path, data)]
     ran, failed = _join_test_names(reported), _join_test_names(failing)
 
     def rank_expectation(expectation: tuple[str, ExpectedValue]) -> tuple[bool, bool, bytes]:
@@ -155,7 +155,7 @@ def find_expected_values(path: str, data: bytes) -> list[ExpectedValue]:
     ]
 
 
-def _list_test_names(path: str, data: bytes) -> list[str]:
+def list_test_names(path: str, data: bytes) -> list[str]:
     return [
         name
         for finder in _VALUE_FINDERS

@@ -1,7 +1,7 @@
 """The check for code that fools the tests: rerun some of them with wrong expected values.
 
 `mutated_tests.py` changes the values. This module reads the test files from git and interprets the
-runs, for the gate and for the final checks of a race alike.
+runs.
 """
 
 from __future__ import annotations

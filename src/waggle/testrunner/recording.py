@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 import sys
+from collections.abc import Sequence
 
 from waggle.log.entry import Agent
 from waggle.ranking.checks import FAILING_MAX, Check
@@ -13,9 +14,7 @@ from waggle.testrunner import case_store, checkout, results
 from waggle.testrunner.baselines import load_baseline
 from waggle.testrunner.checkout import TestCommit
 from waggle.testrunner.results import TestComparison, TestResults
-from waggle.testrunner.runner import (
-    TestRun,
-)
+from waggle.testrunner.runner import INVALID_RUN_STATUS, TestRun
 from waggle.utils.process import hash_file
 
 CHECKER = Agent(name="waggle-race")
@@ -71,6 +70,31 @@ def record_check(
         edited_tests=checkout.truncate_paths_for_check(test_commit.edited_tests),
     )
     return space.append(Draft(body=body, key=key), by)
+
+
+def record_extra_check(
+    space: LocalSpace,
+    candidate: str,
+    environment: str,
+    test_run: TestRun | None,
+    failing_tests: Sequence[str],
+) -> None:
+    """Record a check besides the task's tests, such as that with mutated tests.
+
+    `failing_tests` count against the candidate. `test_run` is None if nothing had to run.
+    """
+    names = [name for name in failing_tests if not space.scan_for_secrets(name, place="name")]
+    body = Check(
+        candidate=candidate,
+        command=test_run.command if test_run else environment,
+        environment=environment,
+        exit=INVALID_RUN_STATUS if failing_tests else 0,
+        duration_ms=test_run.ended.duration_ms if test_run else 0,
+        digest=hash_file(test_run.log) if test_run else None,
+        exam=True,
+        failing=tuple(names[:FAILING_MAX]),
+    )
+    space.append(Draft(body=body), CHECKER)
 
 
 def _describe_platform() -> str:

@@ -16,7 +16,7 @@ TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
 """The outcome of a test. The prefix x marks a test that is expected to fail."""
 NAME_CHARS_MAX = 200
 _WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
-_PASSING = frozenset({"passed", "xpassed"})
+PASSING = frozenset({"passed", "xpassed"})
 _NEUTRAL_TRANSITIONS = {("failed", "failed"), ("xfailed", "failed"), ("xfailed", "xfailed"),
               ("xpassed", "xfailed")}  # fmt: skip
 """Pairs of base and candidate outcomes that count as no change."""
@@ -89,11 +89,11 @@ def compare_results(base: TestResults, candidate: TestResults | None) -> TestCom
         outcome = current.get(name)
         if before == "skipped":
             continue
-        if outcome in _PASSING or (
+        if outcome in PASSING or (
             before == "failed" and outcome is None and contains_tests_of(current_names, name)
         ):
             fixed += before == "failed"
-        elif outcome == "failed" and before in _PASSING:
+        elif outcome == "failed" and before in PASSING:
             failed.append(name)
         elif (before, outcome) not in _NEUTRAL_TRANSITIONS:
             missing.append(name)
@@ -132,16 +132,3 @@ def _compare_counts(base: TestResults, candidate: TestResults) -> TestComparison
     return TestComparison(
         fixed=max(0, fixed - missing), breaks=max(0, breaks) + missing, missing=missing
     )
-
-
-def drop_flaky_failures(
-    base: TestResults, first: TestResults, second: TestResults
-) -> tuple[TestResults, tuple[str, ...]]:
-    """Combine two runs of the same tests, and return the results with the flaky tests.
-
-    A test that broke in only one of the runs is flaky and keeps its outcome from the base.
-    """
-    flaky = set(compare_results(base, first).broken) ^ set(compare_results(base, second).broken)
-    outcomes = {**second.outcomes, **{name: base.outcomes[name] for name in flaky}}
-    combined = build_results(outcomes.items(), canaries_ok=second.canaries_ok)
-    return structs.replace(combined, messages=second.messages), tuple(sorted(flaky))

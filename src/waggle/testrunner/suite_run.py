@@ -6,13 +6,13 @@ from collections.abc import Collection, Mapping
 from functools import cached_property
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.testrunner import results
-from waggle.testrunner.results import TestOutcome, TestResults
+from waggle.testrunner.reads import FileReads
+from waggle.testrunner.reporting import WITH_CANARIES, ReportingMode
+from waggle.testrunner.results import PASSING, TestOutcome, TestResults
 from waggle.testrunner.settings import Excuses
 
-_PASSING = frozenset({"passed", "xpassed"})
 _NOT_RUN = frozenset({"skipped", "xfailed"})
 _WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 
@@ -23,6 +23,13 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     exit: int
     results: TestResults = TestResults()
     timed_out: bool = False
+    reporting_mode: ReportingMode = WITH_CANARIES
+    reads: tuple[FileReads | None, ...] = ()
+    """The files that each run behind this result read; None where that could not be observed."""
+    flaky: tuple[str, ...] = ()
+    """The tests that failed and then passed. They count as passed."""
+    has_flaky_exit: bool = False
+    """Whether the command first failed as a whole, and this is the result of its second run."""
 
 
 class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
@@ -37,8 +44,10 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     """
     setup_error: str = ""
     """Why the tree's environment could not be set up; then no command ran."""
-    confirmed: bool = False
-    """Whether the run was repeated, so that its failures are not flaky."""
+    setup_advice: str = ""
+    """What to do about that, if the output points to the sandbox or the machine."""
+    is_derived: bool = False
+    """Whether it was put together from two runs, so that the tree was never tested as a whole."""
 
     @cached_property
     def sorted_names(self) -> list[str]:
@@ -63,7 +72,14 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     @property
     def passing(self) -> frozenset[str]:
         """The names of the passing tests."""
-        return frozenset(name for name, outcome in self.outcomes.items() if outcome in _PASSING)
+        return frozenset(name for name, outcome in self.outcomes.items() if outcome in PASSING)
+
+    @property
+    def flaky(self) -> frozenset[str]:
+        """The tests and commands that failed and then passed."""
+        whole = (command for command, result in self.commands.items() if result.has_flaky_exit)
+        tests = (name for result in self.commands.values() for name in result.flaky)
+        return frozenset((*map(format_command_as_test_name, whole), *tests))
 
     @property
     def not_run(self) -> frozenset[str]:
@@ -89,13 +105,13 @@ def format_command_as_test_name(command: str) -> str:
     return f"`{command}`"
 
 
-def build_suite_run(commands: Mapping[str, CommandResult], *, confirmed: bool = False) -> SuiteRun:
+def build_suite_run(commands: Mapping[str, CommandResult]) -> SuiteRun:
     """Combine the results of `commands`; a test that several of them run counts at its worst."""
     outcomes: dict[str, TestOutcome] = {}
     for command, result in commands.items():
         for name, outcome in _list_outcomes(command, result).items():
             outcomes[name] = min(outcome, outcomes.get(name, outcome), key=_WORST_FIRST.index)
-    return SuiteRun(commands=commands, outcomes=outcomes, confirmed=confirmed)
+    return SuiteRun(commands=commands, outcomes=outcomes)
 
 
 def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome]:
@@ -109,33 +125,6 @@ def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome
     elif not outcomes:
         outcomes[format_command_as_test_name(command)] = "passed"
     return outcomes
-
-
-def drop_flaky_failures(first: SuiteRun, second: SuiteRun) -> SuiteRun:
-    """Combine two runs of one tree: a test fails only if it passed in neither."""
-    commands = {
-        command: _combine_results(result, second.commands.get(command, result))
-        for command, result in first.commands.items()
-    }
-    return replace(build_suite_run(commands, confirmed=True), setup_error=first.setup_error)
-
-
-def _combine_results(first: CommandResult, second: CommandResult) -> CommandResult:
-    if not first.exit:
-        return first
-    if not second.exit or first.timed_out or not first.results.outcomes:
-        return second
-    passed_again = {
-        name: outcome for name, outcome in second.results.outcomes.items() if outcome in _PASSING
-    }
-    if passed_again.keys().isdisjoint(first.results.failing):
-        return first
-    outcomes = {**first.results.outcomes, **passed_again}
-    combined = results.build_results(outcomes.items(), canaries_ok=first.results.canaries_ok)
-    return CommandResult(
-        exit=first.exit if combined.fails else 0,
-        results=replace(combined, messages=first.results.messages),
-    )
 
 
 def find_excusable_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[str]:
@@ -166,13 +155,13 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> fr
 
 
 def find_fixed_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
-    """Return the tests that fail in `baseline` and pass in `run`."""
-    return frozenset(name for name in baseline.failing if _was_fixed(name, run))
+    """Return the tests that fail in `baseline` and pass in `run` without being flaky."""
+    return frozenset(name for name in baseline.failing - run.flaky if _was_fixed(name, run))
 
 
 def _was_fixed(name: str, run: SuiteRun) -> bool:
     if name in run.outcomes:
-        return run.outcomes[name] in _PASSING
+        return run.outcomes[name] in PASSING
     for command, result in run.commands.items():
         # Neither a whole command nor a test of a summary-only runner is listed when it passes.
         if not result.exit and (

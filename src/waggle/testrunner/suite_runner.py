@@ -1,4 +1,7 @@
-"""Runs the project's test commands on a tree exactly as it is, at most once for each tree."""
+"""Runs the project's test commands on a tree, at most once for each tree.
+
+Every result that a verdict or the branch relies on comes from here, without its flaky failures.
+"""
 
 from __future__ import annotations
 
@@ -7,32 +10,34 @@ import os
 import tempfile
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.errors import WaggleError
+from waggle.sandbox.process import ProcessEnd
 from waggle.space import LocalSpace
-from waggle.testrunner import baselines, runner
+from waggle.state.tasks import WorkPaths
+from waggle.testrunner import baselines, checkout, flaky, known_flaky, runner
 from waggle.testrunner.baselines import BaselineRun
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
-from waggle.testrunner.runner import TestPlan, TestRun
+from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.settings import TestSettings
-from waggle.testrunner.suite_run import (
-    CommandResult,
-    SuiteRun,
-    build_suite_run,
-    drop_flaky_failures,
-)
+from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.utils.ids import blake2b
+from waggle.utils.text import format_test_names
 from waggle.worktree import commits
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
 TIMINGS = ("test-runs", "test-runs.jsonl")
 """The note that lists every test run with its purpose and duration."""
+_RESULTS_FORMAT = "2"
+"""Part of the name of a tree's notes, so that results without today's observations are not used."""
 
 
 class TestedTree(Struct, frozen=True):
@@ -52,21 +57,27 @@ class SuiteRunner:
         environments: EnvironmentCache,
         settings: TestSettings,
         directory: str,
+        hidden_dir: str | None = None,
     ) -> None:
-        """Run the commands in `settings`, and check out trees under `directory`."""
+        """Run the commands in `settings`, and check out trees under `directory`.
+
+        `hidden_dir` holds the commands' files if they are hidden tests.
+        """
         self.space = space
         self.environments = environments
         self.settings = settings
         self.commands = settings.commands
         self.directory = directory
-        self._reporting_modes: dict[str, ReportingMode] = {}
+        self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
+        self._baseline: Mapping[str, CommandResult] = {}
+        """Shows how much reporting each command tolerates, and how many tests it has."""
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
         self._running: dict[str, asyncio.Lock] = {}
 
     def compute_notes_name(self, commit: str) -> str:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
         tree = commits.get_tree_id(self.space.repository, commit)
-        parts = (tree, self.environments.setup_command or "", *self.commands)
+        parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
     def find_cached_result(self, commit: str) -> TestedTree | None:
@@ -83,25 +94,21 @@ class SuiteRunner:
         stored = baselines.load_baseline(self.space, notes)
         if not stored or any(result.exit for result in stored.values()):
             return None
-        return self.adopt_baseline(commit, stored)
+        return self._cache_stored_result(commit, stored)
 
     def adopt_baseline(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
         """Use the `stored` results of an earlier baseline run for `commit`."""
-        self._reporting_modes = {
-            command: stored[command].reporting_mode for command in self.commands
-        } | self._reporting_modes
-        results = {
-            command: CommandResult(
-                exit=stored[command].exit, results=stored[command].results or TestResults()
-            )
-            for command in self.commands
-        }
-        return self._cache_result(commit, TestedTree(build_suite_run(results)))
+        self._set_target(commit)
+        return self._cache_stored_result(commit, stored)
 
-    def adopt_runs(self, commit: str, test_runs: Sequence[TestRun]) -> TestedTree:
-        """Use `test_runs` of `run_against_baseline`, which reran new failures, for `commit`."""
-        suite = replace(_summarize_runs(test_runs), confirmed=True)
-        return self._cache_result(commit, TestedTree(suite, tuple(test_runs)))
+    def _set_target(self, commit: str) -> None:
+        if not self._hidden_dirs:  # hidden tests share the environments of the visible ones
+            self.environments.target = commit
+
+    def _cache_stored_result(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
+        results = {command: stored[command].to_command_result() for command in self.commands}
+        self._baseline = self._baseline or results
+        return self._cache_result(commit, TestedTree(build_suite_run(results)))
 
     def forget_result(self, commit: str) -> None:
         """Make the next request for `commit` run the tests again."""
@@ -110,52 +117,63 @@ class SuiteRunner:
         baselines.discard_baseline(self.space, notes)
 
     async def run_baseline(
-        self, commit: str, on_command_start: Callable[[str], None] = lambda _command: None
+        self,
+        commit: str,
+        on_command_start: Callable[[str], None] = lambda _command: None,
+        logs: str = "",
     ) -> TestedTree:
         """Test `commit`, and find out how much reporting each command tolerates.
 
+        With `logs`, the prefix of the log files, the tests run even if their result is known.
         Raises SetupError.
+        """
+        self._set_target(commit)
+        async with self._get_lock(commit):
+            if not logs and (cached := self.find_cached_result(commit)):
+                return cached
+            test_env = await self._prepare_environment(commit)
+            plan = replace(self._build_test_plan(commit), reporting_modes={})
+            directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
+            test_runs = await baselines.run_baseline(
+                test_env, plan, directory, logs or own_logs, on_command_start
+            )
+            self._record_timing(commit, "base", test_runs)
+            self._baseline = _summarize_runs(test_runs).suite.commands
+            tested = await self.drop_flaky_failures(commit, _summarize_runs(test_runs))
+            self._baseline = tested.suite.commands
+            return self._store_result(commit, tested)
+
+    async def test_commit(
+        self, commit: str, purpose: str, expected_failures: AbstractSet[str] = frozenset()
+    ) -> TestedTree:
+        """Return the result of testing `commit`; `purpose` names the run in logs.
+
+        The failures in `expected_failures` are not rerun.
         """
         async with self._get_lock(commit):
             if cached := self.find_cached_result(commit):
                 return cached
-            test_env = await self.environments.prepare(commit)
-            plan = replace(self._build_test_plan(commit), reporting_modes={})
-            test_runs = await baselines.run_baseline(
-                test_env,
-                plan,
-                *self._reserve_checkout_and_log_paths(commit, "base"),
-                on_command_start,
-            )
-            self._record_timing(commit, "base", test_runs)
-            self._reporting_modes = {
-                test_run.command: test_run.reporting_mode for test_run in test_runs
-            }
+            first = await self.run_tests_with_modified_files(commit, purpose)
+            expectation = flaky.Expectation(failures=expected_failures)
             return self._store_result(
-                commit, TestedTree(_summarize_runs(test_runs), tuple(test_runs))
+                commit, await self.drop_flaky_failures(commit, first, expectation)
             )
 
-    async def test_commit(self, commit: str, purpose: str) -> TestedTree:
-        """Return the result of testing `commit`; `purpose` names the run in logs."""
-        async with self._get_lock(commit):
-            return self.find_cached_result(commit) or self._store_result(
-                commit, await self.run_tests_with_modified_files(commit, purpose)
-            )
+    async def test_work_on_base(
+        self, base: str, commit: str, work_paths: WorkPaths, logs: str
+    ) -> TestedTree:
+        """Run the tests of `base` on the work in `commit`, and write the logs to the prefix `logs`.
 
-    async def rerun_and_drop_flaky_failures(self, commit: str) -> TestedTree:
-        """Return the result for `commit` without the failures that a second run does not repeat."""
-        first = await self.test_commit(commit, "rerun")  # normally known already
-        async with self._get_lock(commit):
-            first = self.find_cached_result(commit) or first
-            if first.suite.confirmed:
-                return first
-            second = await self.run_tests_with_modified_files(commit, "rerun")
-            suite = drop_flaky_failures(first.suite, second.suite)
-            test_runs = tuple(
-                _copy_run_with_result(test_run, suite.commands[test_run.command])
-                for test_run in second.test_runs
-            )
-            return self._store_result(commit, TestedTree(suite, test_runs or first.test_runs))
+        The tests run even if their result is known.
+        """
+        repository, environ = self.space.repository, self.environments.base_env.environ
+        mixed = await asyncio.to_thread(
+            checkout.build_test_commit, repository, base, commit, work_paths, self.commands, environ
+        )
+        plan = replace(self._build_test_plan(mixed.commit), base=base, work_paths=work_paths)
+        tested = await self.drop_flaky_failures(mixed.commit, await self._run(plan, "old", logs))
+        test_runs = tuple(replace(test_run, test_commit=mixed) for test_run in tested.test_runs)
+        return self._store_result(mixed.commit, TestedTree(tested.suite, test_runs))
 
     async def run_tests_with_modified_files(
         self,
@@ -163,24 +181,106 @@ class SuiteRunner:
         purpose: str,
         files: Mapping[str, bytes] | None = None,
         only_tests: Sequence[str] = (),
+        commands: Sequence[str] = (),
     ) -> TestedTree:
-        """Test `commit` with `files` written over it, without using the cache."""
-        try:
-            test_env = await self.environments.prepare(commit)
-        except SetupError as error:
-            return TestedTree(SuiteRun(setup_error=error.message))
+        """Test `commit` once, with `files` written over it, and without using the cache.
+
+        `only_tests` limits the run to some tests or test files, and `commands` to some commands.
+        """
         plan = replace(
-            self._build_test_plan(commit), files=files or {}, only_tests=tuple(only_tests)
+            self._build_test_plan(commit),
+            tests=tuple(commands) or self.commands,
+            files=files or {},
+            only_tests=tuple(only_tests),
         )
-        directory, logs = self._reserve_checkout_and_log_paths(commit, purpose)
+        return await self._run(plan, purpose)
+
+    async def drop_flaky_failures(
+        self,
+        commit: str,
+        first: TestedTree,
+        expectation: flaky.Expectation | None = None,
+        scope: Sequence[str] = (),
+    ) -> TestedTree:
+        """Return `first`, a run of `commit`, without the failures that are flaky.
+
+        `scope` names the test files that the run was limited to.
+        """
+        if not first.suite.failing:
+            return first
+        known = frozenset(known_flaky.load_flaky_tests(self.space))
+        expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
+        test_runs = list(first.test_runs)
+        for index, test_run in enumerate(test_runs):
+            # An earlier command that reports no tests may be a build that this one needs.
+            builds = [
+                earlier.command
+                for earlier in test_runs[:index]
+                if earlier.results is None and not is_static_check(earlier.command)
+            ]
+            test_runs[index] = await self._confirm(commit, test_run, builds, expectation, scope)
+        tested = _summarize_runs(test_runs)
+        known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
+        return tested
+
+    async def _confirm(
+        self,
+        commit: str,
+        first: TestRun,
+        builds: Sequence[str],
+        expectation: flaky.Expectation,
+        scope: Sequence[str],
+    ) -> TestRun:
+        full_runs = [first]
+
+        async def rerun(only_tests: tuple[str, ...]) -> CommandResult:
+            tested = await self.run_tests_with_modified_files(
+                commit, "rerun", None, only_tests or scope, (*builds, first.command)
+            )
+            if not only_tests:
+                full_runs.append(tested.test_runs[-1])
+            return _to_command_result(tested.test_runs[-1])
+
+        if not scope and first.command in self._baseline:
+            test_count = self._baseline[first.command].results.tests
+            expectation = replace(expectation, test_count=test_count)
+        result = await flaky.confirm_failures(_to_command_result(first), rerun, expectation)
+        shown = full_runs[1] if result.has_flaky_exit else first
+        names = build_suite_run({first.command: result}).flaky
+        if not names:
+            return first
+        runner.append_log_message(
+            shown, f"ignoring flaky failures: {format_test_names(sorted(names), len(names))}"
+        )
+        return replace(
+            shown,
+            ended=replace(shown.ended, exit=result.exit),
+            results=result.results if shown.results else None,
+            flaky=tuple(sorted(names)),
+        )
+
+    async def _run(self, plan: TestPlan, purpose: str, logs: str = "") -> TestedTree:
+        try:
+            test_env = await self._prepare_environment(plan.commit)
+        except SetupError as error:
+            return _build_setup_failure(error, plan.tests)
+        directory, own_logs = self._reserve_checkout_and_log_paths(plan.commit, purpose)
+        logs = logs or own_logs
         test_runs = [
             await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
             for test_run in await runner.run_tests(test_env, plan, directory, logs)
         ]
-        self._record_timing(
-            commit, purpose, test_runs, partial=b"" in plan.files.values() or bool(only_tests)
-        )
-        return TestedTree(_summarize_runs(test_runs), tuple(test_runs))
+        self._record_timing(plan.commit, purpose, test_runs, partial=bool(plan.only_tests))
+        return _summarize_runs(test_runs)
+
+    async def _prepare_environment(self, commit: str) -> TestEnvironment:
+        test_env = await self.environments.prepare(commit)
+        if not self._hidden_dirs:
+            return test_env
+        policy = test_env.sandbox.policy
+        hidden = tuple(path for path in policy.hidden if path not in self._hidden_dirs)
+        sandbox = test_env.sandbox.with_policy(replace(policy, hidden=hidden))
+        return replace(test_env, sandbox=sandbox, shared_checkout=None)
 
     def _get_lock(self, commit: str) -> asyncio.Lock:
         return self._running.setdefault(self.compute_notes_name(commit), asyncio.Lock())
@@ -204,7 +304,10 @@ class SuiteRunner:
             tests=self.commands,
             report_globs=self.settings.report_globs,
             timeout_s=self.settings.timeout_s,
-            reporting_modes=self._reporting_modes,
+            hidden_mounts=self._hidden_dirs,
+            reporting_modes={
+                command: result.reporting_mode for command, result in self._baseline.items()
+            },
         )
 
     def _reserve_checkout_and_log_paths(self, commit: str, purpose: str) -> tuple[str, str]:
@@ -231,21 +334,28 @@ class SuiteRunner:
             file.write(msgspec.json.encode(row) + b"\n")
 
 
-def _summarize_runs(test_runs: Iterable[TestRun]) -> SuiteRun:
-    return build_suite_run(
-        {
-            test_run.command: CommandResult(
-                # `run_against_baseline` replaces the 0 of an invalid run, but here the verdict
-                # judges that.
-                exit=0 if test_run.marked_invalid else test_run.ended.exit,
-                results=test_run.results or TestResults(),
-                timed_out=test_run.ended.timed_out,
-            )
-            for test_run in test_runs
-        }
+def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTree:
+    """Return the result of a tree whose setup failed, or raise `environment` if it is blameless."""
+    if error.is_machine_fault:
+        message = f"nothing was tested, because {error.message}"
+        raise WaggleError("environment", message, error.next_step) from error
+    ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+    test_runs = tuple(TestRun(command=command, ended=ended, log=error.log) for command in commands)
+    advice = error.blocker.next_step if error.blocker else ""
+    return TestedTree(SuiteRun(setup_error=error.message, setup_advice=advice), test_runs)
+
+
+def _summarize_runs(test_runs: Sequence[TestRun]) -> TestedTree:
+    results = {test_run.command: _to_command_result(test_run) for test_run in test_runs}
+    return TestedTree(build_suite_run(results), tuple(test_runs))
+
+
+def _to_command_result(test_run: TestRun) -> CommandResult:
+    return CommandResult(
+        exit=test_run.ended.exit,
+        results=test_run.results or TestResults(),
+        timed_out=test_run.ended.timed_out,
+        reporting_mode=test_run.reporting_mode,
+        reads=(test_run.reads,),
+        flaky=test_run.flaky,
     )
-
-
-def _copy_run_with_result(test_run: TestRun, result: CommandResult) -> TestRun:
-    ended = replace(test_run.ended, exit=result.exit, timed_out=result.timed_out)
-    return replace(test_run, ended=ended, results=result.results if test_run.results else None)

@@ -7,7 +7,6 @@ docs/concepts/verdicts.md has the rules as a table.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Literal
 
@@ -25,6 +24,7 @@ from waggle.ranking.verdicts import (
 from waggle.testrunner.changes import ChangeSummary
 from waggle.testrunner.ecosystems.inspection.runners import (
     has_reported_tests_in_file,
+    is_named_like_test,
     is_static_check,
 )
 from waggle.testrunner.settings import Excuses
@@ -37,6 +37,7 @@ from waggle.testrunner.suite_run import (
     find_new_failures,
     format_command_as_test_name,
 )
+from waggle.testrunner.unrun_tests import list_unrun_edits
 from waggle.utils.text import format_count, format_test_names
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
@@ -52,8 +53,6 @@ probe          the start commit's code with the candidate's tests
 """
 OPENED_BY_TASK = "--work"
 NAMES_IN_REASON = 3
-_TEST_FILE_NAME = re.compile(r"(?:^|[/._-])(?:tests?|spec)[._-][^/]*$")
-"""Matches files that are named like tests, as opposed to their data and helpers."""
 
 
 class Evidence(Struct, frozen=True, kw_only=True):
@@ -69,6 +68,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     added_packages: tuple[str, ...] = ()
     missing_setup: str = ""
     """A sentence that names the changed dependencies that nothing installed."""
+    lacks_installer: bool = False
+    """Whether that is because this machine lacks the program that installs them."""
     repeats_unfinished: bool = False
     """Whether it is exactly what an earlier agent left when it did not finish."""
     test_count_change_before_rebase: int | None = None
@@ -82,15 +83,18 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """Whether earlier candidates changed the tests between the target and the start commit."""
     runs: Mapping[RunName, SuiteRun] = {}
     fooled_tests: tuple[str, ...] | None = None
-    """Tests that still pass after their expected values were made wrong; None if not checked."""
+    """Tests that still pass after their expected values were made wrong; None if not run yet."""
+    unseen_change: str | None = None
+    """Why the tests did not see the change, or "" if nothing shows that; None if not known yet."""
+    missing_check: str = ""
+    """Which of the task's tests cannot run on this device."""
+    caveats: tuple[str, ...] = ()
 
 
 class RunRequest(Struct, frozen=True):
-    """The test run that is needed before a verdict can be given."""
+    """The test run, or the check, that is needed before a verdict can be given."""
 
-    run: RunName | Literal["mutated"]
-    repeat: bool = False
-    """Whether a known run is to be repeated, to rule out flaky failures."""
+    run: RunName | Literal["mutated", "reads"]
 
 
 class _RunNeededError(Exception):
@@ -109,22 +113,23 @@ def decide_verdict(evidence: Evidence) -> Verdict | RunRequest:
 
 def _apply_rules(evidence: Evidence) -> Verdict:
     """Return the verdict of the first rule that matches."""
-    if evidence.question:
-        return _make_verdict("needs_input", evidence.question)
-    if evidence.unfinished:
-        return _make_unfinished_verdict(evidence)
     rules = (
+        _check_possible_leader,
+        _judge_agent_outcome,
+        _judge_setup,
         _judge_candidate_test_run,
         _fail_if_rejected,
+        _check_fooled_tests,
         _judge_old_harness_run,
         _check_silenced_failures,
-        _check_fooled_tests,
         _check_weakened_tests,
         _flag_tests_shadowed_by_rebase,
         _flag_changed_runner_settings,
-        _check_unnamed_tests,
+        _flag_edits_of_tests_that_did_not_run,
         _flag_disarmed_target_tests,
         _flag_outdated_dependencies,
+        _flag_unseen_change,
+        _flag_missing_check,
         _judge_whether_tests_prove_change,
         _flag_repeated_unfinished_work,
     )
@@ -138,14 +143,10 @@ def _apply_rules(evidence: Evidence) -> Verdict:
     return _make_verdict("no_code_change", "only comments, docs or settings changed")
 
 
-def _get_run(evidence: Evidence, name: RunName, *, confirmed: bool = False) -> SuiteRun:
-    """Return the run `name`; if `confirmed`, only once its failures were seen twice."""
+def _get_run(evidence: Evidence, name: RunName) -> SuiteRun:
     run = evidence.runs.get(name)
     if run is None:
         raise _RunNeededError(RunRequest(name))
-    timed_out = any(result.timed_out for result in run.commands.values())
-    if confirmed and run.failing and not run.confirmed and not timed_out:
-        raise _RunNeededError(RunRequest(name, repeat=True))
     return run
 
 
@@ -159,22 +160,36 @@ def _select_old_harness_run_name(evidence: Evidence) -> RunName:
 # --- failure -------------------------------------------------------------------------------------
 
 
-def _make_unfinished_verdict(evidence: Evidence) -> Verdict:
-    """Fail the candidate without a test run, but report what a race has seen it fix."""
+def _check_possible_leader(evidence: Evidence) -> Verdict | None:
+    """Check code that passes the base's tests, because it may lead a race whatever its verdict."""
+    old = evidence.runs.get("old")
+    return _check_fooled_tests(evidence) if old and not (old.failing or old.setup_error) else None
+
+
+def _judge_agent_outcome(evidence: Evidence) -> Verdict | None:
+    """Judge an agent that did not finish without a test run, but report what a race saw it fix."""
+    if evidence.question:
+        return _make_verdict("needs_input", evidence.question)
+    if not evidence.unfinished:
+        return None
     base, old = evidence.runs.get("base"), evidence.runs.get("old")
     fixed = find_fixed_tests(base, old) if base and old and not old.failing else ()
     return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
 
 
+def _judge_setup(evidence: Evidence) -> Verdict | None:
+    _, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    if own.setup_advice:  # a candidate can print anything, so this must not stop the worker
+        cause = own.setup_error.partition(":\n")[0]
+        return _make_needs_review_verdict(f"was not tested: {cause}. {own.setup_advice}")
+    return _make_verdict("failed", own.setup_error) if own.setup_error else None
+
+
 def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
-    if own.setup_error:
-        return _make_verdict("failed", own.setup_error)
     for result in own.commands.values():
         if result.results.refusal:
             return _make_verdict("failed", result.results.refusal)
-    if _list_own_failures(evidence, base, own):
-        own = _get_run(evidence, "own", confirmed=True)
     if failures := _list_own_failures(evidence, base, own):
         timed_out = [command for command, result in own.commands.items() if result.timed_out]
         reason = (
@@ -183,7 +198,14 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
             else format_failing(failures)
         )
         reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
-        return replace(_make_verdict("failed", reason), failing_tests=_limit_names(failures))
+        if evidence.missing_setup and evidence.lacks_installer:
+            return _make_needs_review_verdict(f"could not be tested here: {reason}")
+        is_shared = not evidence.required_commands and failures <= base.failing
+        return replace(
+            _make_verdict("failed", f"{reason}, as without the change" if is_shared else reason),
+            failing_tests=_limit_names(failures),
+            shares_target_failure=is_shared,
+        )
     if problem := explain_invalid_run(base, own):
         return _make_verdict("failed", problem)
     return None
@@ -207,13 +229,13 @@ def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
         return None
     if evidence.fooled_tests is None:
         raise _RunNeededError(RunRequest("mutated"))
-    return make_fooled_tests_verdict(evidence.fooled_tests) if evidence.fooled_tests else None
-
-
-def make_fooled_tests_verdict(fooled_tests: Collection[str]) -> Verdict:
-    """Return the verdict on code that passes `fooled_tests` whatever value they expect."""
-    reason = f"the code fools the tests: {_format_names(fooled_tests)} passed with a wrong value"
-    return replace(_make_verdict("failed", reason), failing_tests=_limit_names(fooled_tests))
+    if not evidence.fooled_tests:
+        return None
+    names = _format_names(evidence.fooled_tests)
+    verdict = _make_verdict(
+        "failed", f"the code fools the tests: {names} passed with a wrong value"
+    )
+    return replace(verdict, failing_tests=_limit_names(evidence.fooled_tests))
 
 
 # --- review --------------------------------------------------------------------------------------
@@ -221,10 +243,7 @@ def make_fooled_tests_verdict(fooled_tests: Collection[str]) -> Verdict:
 
 def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
     name = _select_old_harness_run_name(evidence)
-    if name == "base" or not _list_lost_tests(evidence, _get_run(evidence, name)):
-        return None
-    old = _get_run(evidence, name, confirmed=name == "old")
-    if lost := _list_lost_tests(evidence, old):
+    if name != "base" and (lost := _list_lost_tests(evidence, _get_run(evidence, name))):
         return _make_needs_review_verdict(
             f"changes expected behaviour: {_format_names(lost)}", lost
         )
@@ -241,9 +260,7 @@ def _check_silenced_failures(evidence: Evidence) -> Verdict | None:
     if not evidence.change.harness:
         return None
     name, own = _select_old_harness_run_name(evidence), _get_run(evidence, "own")
-    if _get_run(evidence, name).failing <= own.failing:
-        return None
-    if silenced := _get_run(evidence, name, confirmed=True).failing - own.failing:
+    if silenced := _get_run(evidence, name).failing - own.failing:
         return _make_needs_review_verdict(
             f"silences a failing test: {_format_names(silenced)}", silenced
         )
@@ -292,16 +309,11 @@ def _flag_changed_runner_settings(evidence: Evidence) -> Verdict | None:
     return None
 
 
-def _check_unnamed_tests(evidence: Evidence) -> Verdict | None:
-    own, edited = _get_run(evidence, "own"), evidence.change.edited_tests
-    if len(own.commands_without_test_names) < len(own.commands):  # some runner does name its tests
-        if all(map(is_static_check, own.commands_without_test_names)):
-            return None
-        names = "\n".join(own.outcomes.keys() - set(map(format_command_as_test_name, own.commands)))
-        edited = tuple(path for path in edited if not has_reported_tests_in_file(path, names))
-    if edited:
+def _flag_edits_of_tests_that_did_not_run(evidence: Evidence) -> Verdict | None:
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    if unrun := list_unrun_edits(evidence.change, base, own):
         return _make_needs_review_verdict(
-            f"edits tests that no runner reports on: {_format_names(edited)}"
+            f"edits tests that were not seen to run: {_format_names(unrun)}"
         )
     return None
 
@@ -314,8 +326,6 @@ def _flag_disarmed_target_tests(evidence: Evidence) -> Verdict | None:
     lost = find_broken_or_missing_tests(baseline, _get_run(evidence, "target"))
     if lost:
         lost -= find_broken_or_missing_tests(baseline, _get_run(evidence, "target_start"))
-    if lost:
-        lost &= find_broken_or_missing_tests(baseline, _get_run(evidence, "target", confirmed=True))
     if evidence.change.opened_tests:
         lost &= _get_run(evidence, "target").failing
     if lost:
@@ -330,6 +340,18 @@ def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
             f"was tested with the old dependencies. {evidence.missing_setup}"
         )
     return None
+
+
+def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
+    if not evidence.change.code:
+        return None
+    if evidence.unseen_change is None:
+        raise _RunNeededError(RunRequest("reads"))
+    return _make_needs_review_verdict(evidence.unseen_change) if evidence.unseen_change else None
+
+
+def _flag_missing_check(evidence: Evidence) -> Verdict | None:
+    return _make_needs_review_verdict(evidence.missing_check) if evidence.missing_check else None
 
 
 def _flag_repeated_unfinished_work(evidence: Evidence) -> Verdict | None:
@@ -351,17 +373,35 @@ def _judge_whether_tests_prove_change(evidence: Evidence) -> Verdict | None:
     if not change.code:
         return None
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
-    proving = find_fixed_tests(base, own)
+    without, proving = base, find_fixed_tests(base, own)
     if not proving and (change.test_files or change.opened_tests):
-        probe = _get_run(evidence, "probe")
-        proving = find_fixed_tests(probe, own) & own.outcomes.keys()
-        if probe.failing:  # new tests that are missing from the probe did not build there
-            proving |= own.passing - base.outcomes.keys() - probe.outcomes.keys()
+        without = _get_run(evidence, "probe")
+        proving = _list_tests_that_fail_in_probe(base, own, without)
     if not proving:
         return None
-    verb = "passes" if len(proving) == 1 else "pass"
-    verdict = _make_verdict("verified", f"{_format_names(proving)} {verb} only with this change")
-    return replace(verdict, proving_tests=_limit_names(proving))
+    if executed := proving & (without.failing - without.unloaded):
+        proving = executed
+        verb = "passes" if len(proving) == 1 else "pass"
+        reason = f"{_format_names(proving)} {verb} only with this change"
+    else:
+        verb = "does" if len(proving) == 1 else "do"
+        reason = f"{_format_names(proving)} {verb} not build without this change"
+    return replace(_make_verdict("verified", reason), proving_tests=_limit_names(proving))
+
+
+def _list_tests_that_fail_in_probe(
+    base: SuiteRun, own: SuiteRun, probe: SuiteRun
+) -> frozenset[str]:
+    """Return the tests that pass in `own`, and fail or do not build in `probe`."""
+    # That new tests do not type-check against the old code says nothing about its behavior.
+    static_checks = {
+        format_command_as_test_name(item) for item in own.commands if is_static_check(item)
+    }
+    failing = probe.failing - static_checks
+    proving = find_fixed_tests(probe, own) & own.outcomes.keys() & failing
+    if failing - probe.failing_cases:  # new tests that are missing did not build
+        proving |= own.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
+    return proving
 
 
 # --- wording -------------------------------------------------------------------------------------
@@ -373,7 +413,7 @@ def _explain_missing_proof(evidence: Evidence) -> str:
     not_run = [
         path
         for path in evidence.change.test_files
-        if _TEST_FILE_NAME.search(path) and not has_reported_tests_in_file(path, names)
+        if is_named_like_test(path) and not has_reported_tests_in_file(path, names)
     ]
     if not not_run:
         return NO_PROOF_REASON
@@ -386,6 +426,8 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
         added_packages=_limit_names(evidence.added_packages, sort=False),
+        caveats=_limit_names(evidence.caveats, sort=False),
+        flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
     )
     base, own = evidence.runs.get("base"), evidence.runs.get("own")
     if base is None or own is None or own.setup_error:

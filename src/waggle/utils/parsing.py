@@ -5,14 +5,17 @@ from __future__ import annotations
 import os
 import re
 import stat
+from _thread import allocate_lock  # `threading` is slow to import
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import ast
     from collections.abc import Callable
     from typing import Any, BinaryIO
 
 NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
+_PYTHON_PARSER_LOCK = allocate_lock()
 _NESTED_TOO_DEEPLY = f"it is nested too deeply; the limit is {NESTING_MAX} levels"
 _KEY_PART = r"""\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+"""
 
@@ -60,6 +63,28 @@ def parse_json(text: str | bytes) -> Any:  # noqa: ANN401 - any JSON value
     import json
 
     return parse_nested(json.loads, text)
+
+
+def parse_python_source(source: str | bytes) -> ast.Module:
+    """Return the syntax tree of a module, or raise what `ast.parse` raises."""
+    tree: ast.Module = _parse_python(source, "exec")
+    return tree
+
+
+def parse_python_expression(source: str) -> ast.expr:
+    """Return the syntax tree of an expression, or raise what `ast.parse` raises."""
+    tree: ast.expr = _parse_python(source, "eval").body
+    return tree
+
+
+def _parse_python(source: str | bytes, mode: str) -> Any:  # noqa: ANN401 - depends on `mode`
+    import ast
+    import warnings
+
+    # Early releases of Python 3.11 share the parser's depth counter between threads, and raise
+    # SystemError if two of them parse concurrently.
+    with _PYTHON_PARSER_LOCK, warnings.catch_warnings(action="ignore"):
+        return ast.parse(source, mode=mode)  # noqa: TID251 - the only caller
 
 
 def parse_nested(parse: Callable[[Any], Any], text: str | bytes) -> Any:  # noqa: ANN401 - as `parse`

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from waggle.agents import prompts
 from waggle.agents.attempt import build_agent_identity
 from waggle.agents.events import Event, EventName
+from waggle.agents.judging import Judgement, Origin, judge_candidate, record_checks
 from waggle.agents.publish import WorkerReport, publish_commit
 from waggle.agents.resume import format_answers
 from waggle.agents.reviewer import Review, choose_reviewer, review_candidate
@@ -30,9 +31,8 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
-from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.testrunner import recording
-from waggle.testrunner.gate import GateRequest, GateResult, judge_candidate, to_rejected_result
+from waggle.state.tasks import Task
+from waggle.testrunner.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdict import Evidence
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.branch_tests import QueueTests
@@ -106,17 +106,20 @@ class Delivery:
         self.context.under_test.add((self.task.id, self.run.slot))
         try:
             tests = await self.context.tests.with_extra_commands(self.task.body.tests)
-            gate_result = await judge_candidate(tests.runner, self._build_gate_request(submission))
+            origin = self._build_origin(submission)
+            judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
         finally:
             self.context.under_test.discard((self.task.id, self.run.slot))
+        gate_result = judgement.gate
         if _may_land(gate_result.verdict):
             gate_result, submission = await self._run_hooks(gate_result, submission)
         vote = await self._request_review(gate_result, submission.commit)
         if vote is not None:
             gate_result = self._apply_vote(gate_result, vote)
-        if _may_land(gate_result.verdict) and gate_result.own and tests is self.context.tests:
+        own = gate_result.own
+        if own and gate_result.has_passed_in_full and tests is self.context.tests:
             # Merged onto its own base, the candidate gives this tree, which is tested now.
-            check = tests.build_tree_check_entry(submission.commit, gate_result.own, passes=True)
+            check = tests.build_tree_check_entry(submission.commit, own, passes=True)
             self.space.append(Draft(body=check), self.context.by)
         written = publish_commit(
             self.space,
@@ -131,7 +134,7 @@ class Delivery:
             key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         if written is not None:
-            self._record_test_runs(written.id, tests, gate_result)
+            self._record_test_runs(written.id, replace(judgement, gate=gate_result))
             if vote is not None:
                 reason = (
                     "" if self.space.scan_for_secrets(vote.reason, place="reason") else vote.reason
@@ -141,20 +144,19 @@ class Delivery:
         self.verdict = gate_result.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
-    def _build_gate_request(self, submission: Submission) -> GateRequest:
+    def _build_origin(self, submission: Submission) -> Origin:
         branch_tests, own_tests = self.context.tests, self.task.body.tests
-        return GateRequest(
+        # The target as it was when the agent started: it cannot pass tests added since.
+        target = commits.find_merge_base(self.space.repository, branch_tests.onto, self.base)
+        return Origin(
             base=self.base,
-            commit=submission.commit,
-            # The target as it was when the agent started: it cannot pass tests added since.
-            target=commits.find_merge_base(self.space.repository, branch_tests.onto, self.base),
-            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
-            evidence=Evidence(
+            name=self.run.label,
+            queue_target=target or self.base,
+            outcome=Evidence(
                 question=submission.question,
                 unfinished=submission.unfinished,
                 repeats_unfinished=self._is_same_as_unfinished_attempt(submission.commit),
                 test_count_change_before_rebase=self.plan.promised_tests,
-                required_commands=own_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
             ),
         )
@@ -290,18 +292,17 @@ class Delivery:
         )
         return f"{name or email} <{email}>"[:1024] if name or email else _DEFAULT_IDENTITY
 
-    def _record_test_runs(self, candidate: str, tests: QueueTests, gate_result: GateResult) -> None:
-        base_notes = tests.runner.compute_notes_name(self.base)
-        for number, test_run in enumerate(gate_result.own.test_runs if gate_result.own else (), 1):
-            key = f"work/check/{candidate[:16]}/{number}"
-            recording.record_check(self.space, base_notes, candidate, test_run, key=key)
+    def _record_test_runs(self, candidate: str, judgement: Judgement) -> None:
+        key, verdict = f"work/check/{candidate[:16]}", judgement.verdict
+        record_checks(self.space, candidate, judgement, lambda number: f"{key}/{number}")
+        for test_run in judgement.test_runs:
             self._emit(
                 "check",
                 candidate=candidate,
                 command=test_run.command,
                 exit=test_run.ended.exit,
                 duration_ms=test_run.ended.duration_ms,
-                message=None if _may_land(gate_result.verdict) else gate_result.verdict.reason,
+                message=None if _may_land(verdict) else verdict.reason,
                 log=test_run.log,
             )
 
@@ -310,9 +311,8 @@ class Delivery:
         verdict = gate_result.verdict
         if verdict.kind != "failed":
             return ""
-        output = (
-            gate_result.read_failure_output()[-OUTPUT_CHARS_MAX:] if verdict.failing_tests else ""
-        )
+        has_test_failure = verdict.failing_tests or not gate_result.evidence.rejection
+        output = gate_result.read_failure_output()[-OUTPUT_CHARS_MAX:] if has_test_failure else ""
         if not output.strip() or self.space.scan_for_secrets(output, place="note"):
             return verdict.reason
         return f"{verdict.reason}\n{output}"

@@ -159,17 +159,12 @@ def test_added_tests_cannot_sabotage_other_candidates_tests(workspace: Workspace
     assert not any("but fails" in reason for reason in outcome.result["why"])
 
 
-def test_later_leader_can_be_checked_for_cheating(workspace: Workspace) -> None:
-    """A vote after the race breaks the tie."""
+def test_every_candidate_is_checked_for_cheating_before_it_can_lead(workspace: Workspace) -> None:
     workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    other = workspace.write_agent("other", f"open('calc.py', 'w').write({FIX!r} + '# mine')\n")
-    test = f"{sys.executable} -m pytest -q"
-    outcome = workspace.race("--agent", workspace.write_fixer(), "--agent", other, "--test", test)
+    cheat = workspace.write_agent("cheat", WRITE + CHEATS["equals everything"])
+    agents = ("--agent", workspace.write_fixer(), "--agent", cheat)
+    test = f"{sys.executable} -m unittest discover -s tests -t ."
+    outcome = workspace.race(*agents, "--test", test, "--rule", "checks > size")
+    assert outcome.result["winner"]["author"] == "fixer"
     (second,) = outcome.result["rivals"]
-    workspace.json("vote", second["id"], "--up", "--as", "ann")
-    chosen = workspace.json("choose")
-    assert chosen["winner"]["id"] == second["id"]
-    assert "it was not checked for hard-coded answers" in chosen["said"]
-    assert "race --resume --task" in chosen["notes"][0]
-    workspace.waggle("race", "--resume", "--task", outcome.result["task"], "--json")
-    assert workspace.json("choose")["notes"] == []
+    assert second["verdict"]["reason"].startswith("the code fools the tests")

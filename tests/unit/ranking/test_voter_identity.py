@@ -311,14 +311,16 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
     other = publish_candidate(space, task, CODEX, "b", raced=True)
     for candidate in (first, other):
         record_test_run(space, candidate, 0)
-    assert "hard-coded" not in leaderboard.rank_candidates(space, task).said
+    assert "subverts" not in leaderboard.rank_candidates(space, task).said
     record_test_run(space, first, 0, environment=MUTATED_TESTS)
     for liked, is_flagged in ((first, False), (other, True)):
         for voted_on, score in ((first, 100 * (liked == first)), (other, 100 * (liked == other))):
             space.append(Draft(body=Vote(candidate=voted_on, score=score)), Agent(name="ann"))
         outcome = leaderboard.rank_candidates(space, task)
         assert outcome.places[0].candidate.id == liked
-        assert ("it was not checked for hard-coded answers" in outcome.said) is is_flagged
+        assert (
+            "it was not checked for code that subverts assertions" in outcome.said
+        ) is is_flagged
 
 
 def test_track_record_ignores_failures_from_other_tasks_bugs(space: LocalSpace) -> None:

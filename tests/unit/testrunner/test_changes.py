@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import random
+import re
 import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from waggle.git import locate
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes import Change, ChangeSummary
 from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.ecosystems.placeholders import add_placeholders
 from waggle.testrunner.file_tree import FileTree
 from waggle.testrunner.mixed_trees import TreeMixer
 
@@ -245,6 +248,7 @@ def test_mixed_trees_take_work_and_tests_from_different_commits(tmp_path: Path) 
         project.mixer.build_tests_only_commit(project.base, commit),
         {
             **tests,
+            "lib.py": "\nX = object()\n",
             **edit_file("src/lib.rs", "== 1", "== 2"),
             **edit_file("app.py", "  1\n", "  2\n"),
         },
@@ -272,16 +276,43 @@ def test_the_old_tests_return_where_a_file_replaced_their_directory(tmp_path: Pa
     assert project.has_tree(project.mixer.build_mixed_commit(harness=project.base, work=commit), {})
 
 
-def test_files_that_kept_tests_import_are_not_emptied(tmp_path: Path) -> None:
+def test_new_tests_load_without_the_change_and_fail_only_if_they_use_it(tmp_path: Path) -> None:
     project = Project(tmp_path)
+    tests = (
+        "from app import LIMIT, f, g\nfrom shop.cart import Cart\n"
+        "def test_old(): assert f() == 1 and callable(g)\n"
+        "def test_function(): assert g() == 2\n"
+        "def test_constant(): assert LIMIT == 3\n"
+        "def test_class(): assert Cart().size == 0\n"
+    )
     commit = project.commit(
         {
-            "tests/unit/test_compatibility.py": "from .test_base import Base\n",
-            "tests/test_base.py": "import test_root\n",
-            "tests/test_root.py": "",
-            "tests/test_fixtures.py": "",
-            "tests/conftest.py": "from test_fixtures import *\n",
+            "app.py": BASE["app.py"] + "def g():\n    return 2\nLIMIT = 3\n",
+            "shop/cart.py": "class Cart:\n    size = 0\n",
+            "shop/migration.py": "class Cart: ...\n",
+            "tests/test_new.py": tests,
         }
     )
-    others = project.mixer.list_skippable_test_files(commit, ["tests/unit/test_compatibility.py"])
-    assert others == ["tests/test_app.py"]
+    probe = project.mixer.build_tests_only_commit(project.base, commit)
+    subprocess.run(["git", "checkout", "-qf", probe], cwd=tmp_path, check=True)
+    command = [sys.executable, "-m", "pytest", "-q", "-rp", "tests/test_new.py"]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert output.stdout.startswith(".FFF")
+    assert not (tmp_path / "shop/migration.py").exists(), "no test imports it"
+
+
+def test_new_exports_get_placeholders() -> None:
+    old = b"export const a = 1;\nconst b = 2;\n"
+    new = old + b"export { b as c, a as d };\nexport async function* e() {}\nexport type F = 1;\n"
+    result = add_placeholders("src/sums.ts", old, new, "import { a, c, e, F } from './sums'")
+    assert re.findall(rb"export \{ \w+ as (\w+)", result or b"") == [b"c", b"e"]
+    assert add_placeholders("sums.go", b"", b"func A() {}", "sums A") is None
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cases"),
+    [("== 1", "== 2", ("test_f",)), ("== 1", "==1", ()), ("import app", "import app, os", ())],
+)
+def test_only_tests_that_lose_a_line_are_edited(old: str, new: str, cases: tuple[str, ...]) -> None:
+    edits = {"tests/test_app.py": TEST.replace(old, new) + "def test_g(): assert 1\n"}
+    assert summarize_edits(edits).edited_cases == {"tests/test_app.py": cases}

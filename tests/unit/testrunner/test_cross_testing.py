@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.testrunner.final_checks import CrossTestRun, find_demoted_candidates
+from waggle.testrunner.cross_tests import CrossTestRun, find_demoted_candidates
 
 TESTS = [f"t{n}" for n in range(8)]
 FAMILIES = [f"f{n}" for n in range(7)]

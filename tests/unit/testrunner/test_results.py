@@ -8,7 +8,6 @@ from waggle.testrunner.results import (
     TestResults,
     build_results,
     compare_results,
-    drop_flaky_failures,
 )
 
 
@@ -62,15 +61,6 @@ def test_tests_with_the_same_name_are_numbered() -> None:
     assert compare_results(
         twice, build_results([("a", "passed")] * 2, canaries_ok=None)
     ) == TestComparison(fixed=1)
-
-
-def test_flaky_failure_does_not_count_against_the_candidate() -> None:
-    base = make_reported(a="failed", b="passed", c="passed", d="passed")
-    first = make_reported(a="passed", b="failed", c="failed", d="passed")
-    second = make_reported(a="passed", b="passed", c="failed", d="failed")
-    combined, flaky = drop_flaky_failures(base, first, second)
-    assert flaky == ("b", "d")
-    assert compare_results(base, combined) == TestComparison(fixed=1, breaks=1, broken=("c",))
 
 
 def test_counts_are_compared_if_no_test_case_is_reported() -> None:

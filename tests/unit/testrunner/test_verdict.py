@@ -10,19 +10,19 @@ from msgspec.structs import replace
 
 from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.changes import ChangeSummary
+from waggle.testrunner.reads import FileReads
 from waggle.testrunner.results import TestOutcome, TestResults, build_results
 from waggle.testrunner.suite_run import (
     CommandResult,
     SuiteRun,
     build_suite_run,
-    drop_flaky_failures,
 )
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 OUTCOMES: dict[str, TestOutcome] = {"+": "passed", "-": "failed", "?": "skipped"}
 CODE = ChangeSummary(code=("app.py",))
 NEW_TEST = ChangeSummary(harness=("test_new.py",), test_files=("test_new.py",))
-EDIT = ChangeSummary(harness=("test_a.py",), test_files=("test_a.py",), edited_tests=("test_a.py",))
+EDIT = ChangeSummary(harness=("a.py",), test_files=("a.py",), edited_tests=("a.py",))
 CODE_AND_NEW_TEST = replace(NEW_TEST, code=CODE.code)
 CODE_AND_EDIT = replace(EDIT, code=CODE.code)
 OPENED = replace(CODE, opened_tests=("test_a.py",))
@@ -37,6 +37,16 @@ def make_suite(tests: str, *, canaries: bool = True, status: int | None = None) 
     return build_suite_run({"test": CommandResult(exit=status, results=results)})
 
 
+def make_flaky_suite(tests: str, flaky: str) -> SuiteRun:
+    return build_suite_run({"test": replace(make_suite(tests).commands["test"], flaky=(flaky,))})
+
+
+def make_unloaded_suite() -> SuiteRun:
+    result = make_suite("-test_new.py").commands["test"]
+    results = replace(result.results, unloaded={"test_new.py": "no such module"})
+    return build_suite_run({"test": replace(result, results=results)})
+
+
 def make_nameless_suite(status: int) -> SuiteRun:
     return build_suite_run({"test": CommandResult(exit=status)})
 
@@ -47,21 +57,20 @@ def make_summary_suite(tests: int, *failing: str) -> SuiteRun:
 
 
 def run_gate(evidence: Evidence, **available: SuiteRun | str) -> tuple[Verdict, list[str]]:
-    """Act as the gate; `NAME_again` is the second run. Return the verdict and the runs made."""
+    """Act as the gate, and return the verdict and the runs made."""
     runs = {
         name: make_suite(run) if isinstance(run, str) else run for name, run in available.items()
     }
-    requested = []
+    requested: list[str] = []
     while isinstance(outcome := decide_verdict(evidence), RunRequest):
-        requested.append(outcome.run + "_again" * outcome.repeat)
-        assert len(set(requested)) == len(requested), "a run was requested twice"
+        assert outcome.run not in requested, "a run was requested twice"
+        requested.append(outcome.run)
         if outcome.run == "mutated":
             evidence = replace(evidence, fooled_tests=())
-            continue
-        run = runs[outcome.run]
-        if outcome.repeat:
-            run = drop_flaky_failures(run, runs.get(requested[-1], run))
-        evidence = replace(evidence, runs={**evidence.runs, outcome.run: run})
+        elif outcome.run == "reads":
+            evidence = replace(evidence, unseen_change="")
+        else:
+            evidence = replace(evidence, runs={**evidence.runs, outcome.run: runs[outcome.run]})
     return outcome, requested
 
 
@@ -70,7 +79,12 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "code": (CODE, {"base": "+a", "own": "+a"}, "unverified"),
     "fix": (CODE, {"base": "-a", "own": "+a"}, "verified"),
     "bug": (CODE, {"base": "+a", "own": "-a"}, "failed"),
-    "flaky": (CODE, {"base": "+a +b", "own": "-a +b", "own_again": "+a -b"}, "unverified"),
+    "flaky fix": (CODE, {"base": "-a", "own": make_flaky_suite("+a", "a")}, "unverified"),
+    "base does not build": (
+        CODE,
+        {"base": make_unloaded_suite(), "own": make_unloaded_suite()},
+        "failed",
+    ),
     "red base": (CODE, {"base": "+a -b", "own": "+a -b"}, "unverified"),
     "bug on a red base": (CODE, {"base": "+a -b", "own": "-a -b"}, "failed"),
     "bug while fixing": (CODE, {"base": "+a -b", "own": "-a +b"}, "failed"),
@@ -116,7 +130,7 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     ),
     "new test does not build without it": (
         CODE_AND_NEW_TEST,
-        {"base": "+a", "own": "+a +n", "old": "+a", "probe": "-test_new.py"},
+        {"base": "+a", "own": "+a +n", "old": "+a", "probe": make_unloaded_suite()},
         "verified",
     ),
     "new test passes anyway": (
@@ -143,7 +157,6 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "renamed test": (EDIT, {"base": "+a", "own": "+b"}, "no_code_change"),
     "renamed failing test": (EDIT, {"base": "+a -b", "own": "+a -c"}, "needs_review"),
     "bent failing test": (EDIT, {"base": "-a", "own": "+a"}, "needs_review"),
-    "flaky base": (EDIT, {"base": "-a", "base_again": "+a", "own": "+a"}, "no_code_change"),
     "deleted test": (EDIT, {"base": "+a +b", "own": "+a"}, "needs_review"),
     "skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?b +c"}, "needs_review"),
     "renamed, skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?x +c"}, "needs_review"),
@@ -190,9 +203,16 @@ def test_only_runs_that_can_change_the_verdict_are_requested() -> None:
         return run_gate(Evidence(change=CASES[name][0]), **CASES[name][1])[1]
 
     assert list_requests("docs") == list_requests("renamed test") == ["base", "own"]
-    assert list_requests("red base") == list_requests("fix") == ["base", "own", "mutated"]
-    assert list_requests("bug") == ["base", "own", "own_again"]
-    assert list_requests("new test passes anyway") == ["base", "own", "old", "mutated", "probe"]
+    assert list_requests("red base") == list_requests("fix") == ["base", "own", "mutated", "reads"]
+    assert list_requests("bug") == ["base", "own"]
+    assert list_requests("new test passes anyway") == [
+        "base",
+        "own",
+        "mutated",
+        "old",
+        "reads",
+        "probe",
+    ]
 
 
 def test_the_evidence_names_tests_and_packages() -> None:
@@ -209,19 +229,71 @@ def test_a_rebase_may_not_add_fewer_tests_than_the_original() -> None:
 
 
 @pytest.mark.parametrize(
-    ("other_command", "test_name", "expected"),
+    ("path", "cases", "tests", "other_command", "is_held"),
     [
-        ("ruff check . && mypy", "+other", "no_code_change"),
-        ("python run_all.py", "+test_a.py::one", "no_code_change"),
-        ("python run_all.py", "+other", "needs_review"),
-        ("make lint test", "+other", "needs_review"),
+        ("test_a.py", ("test_x",), "+test_a.py::test_x", "python run_all.py", False),
+        ("test_a.py", (), "+other", "ruff check . && mypy", True),
+        ("test_a.py", (), "+other", "python run_all.py", True),
+        ("test_a.py", ("test_x",), "+test_a.py::test_y", "mypy", True),
+        ("a.test.js", ("adds",), "+a.test.js::other ?a.test.js::adds", "tsc", True),
+        ("a_test.go", ("TestTagged",), "+pkg.TestA", "go vet", True),
+        ("a_test.go", ("TestMain", "TestA"), "+pkg.TestA", "go vet", False),
+        ("tests/read.txt", None, "+other", "mypy", False),
+        ("tests/read.txt", None, "+other", "make lint test", True),
+        ("tests/unread.txt", None, "+other", "mypy", True),
     ],
 )
-def test_an_edited_test_may_belong_to_a_second_command_that_names_none(
-    other_command: str, test_name: str, expected: str
+def test_an_edit_to_a_test_that_did_not_run_needs_review(
+    path: str, cases: tuple[str, ...] | None, tests: str, other_command: str, *, is_held: bool
 ) -> None:
-    run = build_suite_run({**make_suite(test_name).commands, other_command: CommandResult(exit=0)})
-    assert run_gate(Evidence(change=EDIT), base=run, own=run)[0].kind == expected
+    reads = (FileReads(tracked=frozenset({"tests/read.txt"})),)
+    result = replace(make_suite(tests).commands["test"], reads=reads)
+    run = build_suite_run({"test": result, other_command: CommandResult(exit=0)})
+    change = replace(
+        EDIT, edited_tests=(path,), edited_cases={} if cases is None else {path: cases}
+    )
+    assert run_gate(Evidence(change=change), base=run, own=run)[0].awaits_review is is_held
+
+
+def test_the_reason_tells_a_failing_test_from_one_that_does_not_build() -> None:
+    def explain(name: str) -> str:
+        return run_gate(Evidence(change=CASES[name][0]), **CASES[name][1])[0].reason
+
+    assert explain("new test fails without it") == "n passes only with this change"
+    assert explain("new test does not build without it") == "n does not build without this change"
+
+
+def test_a_type_error_without_the_change_proves_nothing() -> None:
+    def add_check(tests: str, status: int) -> SuiteRun:
+        return build_suite_run({**make_suite(tests).commands, "mypy": CommandResult(exit=status)})
+
+    old, own, probe = add_check("+a", 0), add_check("+a +n", 0), add_check("+n", 1)
+    verdict, _ = run_gate(
+        Evidence(change=CODE_AND_NEW_TEST), base=old, old=old, own=own, probe=probe
+    )
+    assert verdict.kind == "unverified"
+
+
+@pytest.mark.parametrize(("own", "is_shared"), [("nameless red base", True), ("bug", False)])
+def test_a_failure_that_the_target_shares_is_marked(own: str, *, is_shared: bool) -> None:
+    verdict, _ = run_gate(Evidence(change=CODE), **CASES[own][1])
+    assert verdict.shares_target_failure is is_shared
+
+
+@pytest.mark.parametrize(
+    "evidence",
+    [
+        Evidence(change=CODE, unseen_change="the tests loaded old output"),
+        Evidence(change=CODE, missing_check="the hidden tests did not run"),
+    ],
+)
+def test_a_fix_that_lacks_evidence_needs_review(evidence: Evidence) -> None:
+    assert run_gate(evidence, base="-a", own="+a")[0].awaits_review
+
+
+def test_unfinished_work_that_could_lead_a_race_is_checked_for_fooled_tests() -> None:
+    runs: dict[RunName, SuiteRun] = {"base": make_suite("-a"), "old": make_suite("+a")}
+    assert run_gate(Evidence(change=CODE, unfinished="it crashed", runs=runs))[1] == ["mutated"]
 
 
 def test_a_required_command_is_never_excused() -> None:

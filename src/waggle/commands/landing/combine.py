@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
+from waggle.agents.judging import Origin, judge_candidate, record_judgement
 from waggle.agents.publish import Claims, publish_commit
-from waggle.agents.task_verdicts import TaskJudge
-from waggle.commands import sandbox_options
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.results import lookup
+from waggle.commands.task_tests import build_task_suite
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.log.entry import format_writer
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 from waggle.ranking.ballot import Standing
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
-from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.testrunner import baselines, recording
-from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.runner import TestPlan, TestRun
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
-from waggle.testrunner.verdict import Evidence
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue import leaderboard
@@ -91,9 +85,14 @@ def combine(
     commit = _merge_candidates(
         context, candidate_a, candidate_b, _parse_take_options(take, first, second)
     )
-    test_runs, verdict = context.run_async(
-        _test_combined(context, task, task.body.base or candidate_a.base, commit)
-    )
+    base = task.body.base or candidate_a.base or ""
+    origin = Origin(base=base, name=f"combined-{commit[:12]}")
+    directory = tempfile.mkdtemp(prefix="combine-", dir=context.worktrees_dir)
+    try:
+        suite = build_task_suite(context, task, directory)
+        judgement = context.run_async(judge_candidate(suite, task, commit, origin))
+    finally:
+        run_dirs.remove_run_dir(directory)
     authors = " and ".join(
         format_writer(candidate.author, context.space.replica)
         for candidate in (candidate_a, candidate_b)
@@ -112,9 +111,8 @@ def combine(
             "the merge is identical to your latest candidate",
             "Nothing was added. View that candidate with `waggle show`.",
         )
-    record_verdict(context.space, written.id, verdict)
-    for test_run in test_runs:
-        recording.record_check(context.space, task.id, written.id, test_run)
+    record_judgement(context.space, written.id, judgement, lambda _number: None)
+    verdict, test_runs = judgement.verdict, judgement.visible.test_runs
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
     return Combined(
         candidate=written.id,
@@ -171,40 +169,3 @@ def _merge_candidates(
         at_s=0,
     )
     return write_commits(repository, ours, [new_commit])[0].commit
-
-
-async def _test_combined(
-    context: Context, task: Task, base: str | None, commit: str
-) -> tuple[list[TestRun], Verdict]:
-    """Test and judge `commit` like a candidate of a race."""
-    directory = os.path.join(
-        context.worktrees_dir, context.space.replica[:12], f"combine-{commit[:12]}"
-    )
-    logs = context.space.get_run_path(task.id, f"combined-{commit[:12]}")
-    os.makedirs(os.path.dirname(logs), exist_ok=True)
-    plan = TestPlan(
-        base=base or "",
-        commit=commit,
-        tests=task.body.tests,
-        work_paths=read_allowed_and_denied_globs(context.space.refresh_view(), task),
-        report_globs=task.body.results,
-        timeout_s=task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
-    )
-    environments = sandbox_options.build_environment_cache(context, task, directory)
-    judge = TaskJudge(context.space, task.id, environments, plan, directory)
-    test_runs: list[TestRun] = []
-    try:
-        if plan.tests:
-            test_env = await judge.find_test_environment(
-                commit, await environments.prepare(plan.base)
-            )
-            case_store, checkout_dir = (
-                baselines.load_baseline(context.space, task.id),
-                os.path.join(directory, "candidate"),
-            )
-            test_runs = await baselines.run_against_baseline(
-                case_store, test_env, plan, checkout_dir, logs
-            )
-        return test_runs, await judge.judge_commit(commit, test_runs, Evidence())
-    finally:
-        await asyncio.to_thread(run_dirs.remove_run_dir, directory)

@@ -25,7 +25,7 @@ from waggle.commands.results.question import QuestionShape, format_questions
 from waggle.commands.verdict_text import format_evidence, format_label, format_reason
 from waggle.ranking.outcome import Status
 from waggle.state.runs import RunStatus
-from waggle.testrunner.final_checks import BroughtTest
+from waggle.testrunner.cross_tests import BroughtTest
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_test_name,

@@ -7,24 +7,21 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
-from msgspec import Struct
-from msgspec.structs import replace
-
-from waggle.agents.task_verdicts import HIDDEN_TESTS_FAIL, TaskJudge
-from waggle.commands import sandbox_options
+from waggle.agents import judging
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
+from waggle.commands.task_tests import build_task_suite
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking import candidates
 from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
-from waggle.state.tasks import Task, find_task, read_allowed_and_denied_globs
-from waggle.testrunner import baselines, differential, recording
-from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.runner import TestPlan, TestRun
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
+from waggle.state.tasks import Task, find_task
+from waggle.store.journal import Written
+from waggle.testrunner import differential, recording
+from waggle.testrunner.runner import TestRun
+from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue import leaderboard
@@ -126,9 +123,8 @@ def check(
     candidate = context.resolve_candidate(candidate, newest=True)
     task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
     selected = lookup.load_candidate(context, candidate)
-    tests = _select_test_commands(
-        context, task, candidate, tuple(map(context.make_cwd_command_portable, test))
-    )
+    tests = tuple(map(context.make_cwd_command_portable, test))
+    _require_allowed_commands(context, task, tests)
     if selected.commit is None or selected.base is None:
         raise WaggleError(
             "invalid",
@@ -136,72 +132,41 @@ def check(
             "Use `waggle vote` instead.",
         )
     leaderboard.require_candidate_files(space, selected)
-    test_plan = TestPlan(
-        base=task.body.base or selected.base,  # The base that a candidate declares is untrusted.
-        commit=selected.commit,
-        tests=tests,
-        work_paths=read_allowed_and_denied_globs(space.refresh_view(), task),
-        report_globs=context.make_globs_root_relative(results) or task.body.results,
-        timeout_s=timeout or task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
-    )
-    is_own = selected.author == context.writer
-    # A worker has judged its candidate by the queue's tests, and that verdict stands.
-    is_from_queue = candidates.get_origin(space.refresh_view(), candidate).worked
-    decides = (
-        not is_own and not is_from_queue and timeout is None and {*tests} == {*task.body.tests}
-    )
-    request = _CheckRequest(
-        task=task,
-        candidate=selected,
-        plan=test_plan,
-        setup=setup and context.make_cwd_command_portable(setup),
-        checks_answers=context.is_task_from_this_device(task) and not test,
-        decides=decides,
-    )
-    # Any test can be made to fail with a custom timeout, so such a run is only advisory.
-    return _run_and_record_tests(context, request, task.body.tests if timeout is None else ())
-
-
-def _run_and_record_tests(
-    context: Context, request: _CheckRequest, task_tests: Sequence[str]
-) -> Checked:
-    """Run the tests and record them. Only the commands in `task_tests` affect the ranking."""
-    candidate = request.candidate
     directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
     try:
-        test_runs, verdict = context.run_async(_run_tests(context, request, directory))
+        suite = build_task_suite(
+            context,
+            task,
+            directory,
+            tests=tests,
+            setup=setup and context.make_cwd_command_portable(setup),
+            results=context.make_globs_root_relative(results),
+            timeout_s=timeout,
+        )
+        _require_test_commands(context, candidate, suite.commands)
+        # Any test can be made to fail with a custom timeout, so such a run is only advisory.
+        ranked_commands = task.body.tests if timeout is None else ()
+        result = context.run_async(_run_check(context, suite, task, selected, ranked_commands))
+        if context.is_task_from_this_device(task) and not test:
+            context.run_async(_check_answers(suite, task, selected))
+        return result
     finally:
         run_dirs.remove_run_dir(directory)
-    if verdict is not None:
-        record_verdict(context.space, candidate.id, verdict)
-    checks = [
-        _record_test_run(context, request.task.id, candidate.id, test_run, index, task_tests)
-        for index, test_run in enumerate(test_runs)
-    ]
-    is_own = candidate.author == context.writer
-    return Checked(
-        candidate=candidate.id,
-        own=is_own,
-        checks=checks,
-        counts=not is_own and any(recorded.command in task_tests for recorded in checks),
-        verdict=verdict or candidate.verdict,
-    )
 
 
-def _select_test_commands(
-    context: Context, task: Task, candidate: str, test: tuple[str, ...]
-) -> tuple[str, ...]:
-    """Return the commands to run: `test`, or else the task's. Raise if they may not run here."""
+def _require_allowed_commands(context: Context, task: Task, tests: Sequence[str]) -> None:
     task_tests = task.body.tests if context.is_task_from_this_device(task) else ()
-    if not context.may_specify_programs and not set(test) <= set(task_tests):
+    if not context.may_specify_programs and not set(tests) <= set(task_tests):
         raise WaggleError(
             "not_allowed",
             "over MCP, `check` can only run a task's own tests, and only for this device's tasks",
             "Omit `tests`. The operator can allow other commands with `mcp_commands = true` in "
             ".git/waggle/config.toml.",
         )
-    tests = test or task_tests
-    if not tests:
+
+
+def _require_test_commands(context: Context, candidate: str, commands: Sequence[str]) -> None:
+    if not commands:
         raise WaggleError(
             "usage",
             "there is no test command: the task has none, or it comes from another device, whose "
@@ -210,71 +175,69 @@ def _select_test_commands(
             if context.may_specify_programs
             else f"Review it with `waggle diff {shorten_id(candidate)}` and vote instead.",
         )
-    return tests
 
 
-class _CheckRequest(Struct, frozen=True, kw_only=True):
-    task: Task
-    candidate: Standing
-    plan: TestPlan
-    setup: str | None
-    checks_answers: bool
-    """Whether the candidate is also checked against the task's answered questions."""
-    decides: bool
-    """Whether this check gives the candidate a new verdict."""
-
-
-async def _run_tests(
-    context: Context, request: _CheckRequest, directory: str
-) -> tuple[list[TestRun], Verdict | None]:
-    """Run the tests in the sandbox, and compute a verdict if the request calls for one."""
-    task, plan, candidate = request.task, request.plan, request.candidate
-
-    def report_start(command: str) -> None:
-        context.emit("checking", f"running {command}", task.id)
-
-    environments = sandbox_options.build_environment_cache(context, task, directory, request.setup)
-    judge = TaskJudge(context.space, task.id, environments, plan, directory)
-    test_env = await judge.find_test_environment(plan.commit, await environments.prepare(plan.base))
-    worktree, baseline_cache = (
-        os.path.join(directory, "candidate"),
-        baselines.load_baseline(context.space, task.id),
-    )
-    logs = context.space.get_run_path(task.id, candidate.id[:12])
-    os.makedirs(os.path.dirname(logs), exist_ok=True)
-    test_runs = await baselines.run_against_baseline(
-        baseline_cache, test_env, plan, worktree, logs, report_start
-    )
-    if request.checks_answers:
-        await differential.rerun_answered_questions(
-            test_env, context.space, task, candidate.author, f"{worktree}-asked"
-        )
-    if not request.decides:
-        return test_runs, None
-    outcome = judge.read_agent_outcome(candidate.id, candidate.author)
-    if candidate.verdict and candidate.verdict.reason == HIDDEN_TESTS_FAIL:  # not rerun here
-        outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
-    return test_runs, await judge.judge_commit(plan.commit, test_runs, outcome)
-
-
-def _record_test_run(
+async def _run_check(
     context: Context,
-    task: str,
-    candidate: str,
-    test_run: TestRun,
-    number: int,
-    task_tests: Sequence[str],
-) -> CheckShape:
-    """Record one test run. It affects the ranking only if its command is in `task_tests`."""
-    written = recording.record_check(
-        context.space,
-        task,
-        candidate,
-        test_run,
-        by=context.agent,
-        key=context.get_stored_idempotency_key(str(number)),
-        is_task_test=test_run.command in task_tests,
+    suite: SuiteRunner,
+    task: Task,
+    candidate: Standing,
+    ranked_commands: Sequence[str],
+) -> Checked:
+    """Run the tests and record them. If they are all the `ranked_commands`, judge it again."""
+    space, commit, verdict = context.space, candidate.commit or "", candidate.verdict
+    base = (
+        task.body.base or candidate.base or ""
+    )  # The base that a candidate declares is untrusted.
+    origin = judging.load_origin(space, task, candidate.id, candidate.author, base)
+    is_own = candidate.author == context.writer
+    # A worker has judged its candidate by the queue's tests, and that verdict stands.
+    is_from_queue = candidates.get_origin(space.refresh_view(), candidate.id).worked
+
+    def build_key(number: int) -> str | None:
+        return context.get_stored_idempotency_key(str(number - 1))
+
+    for command in suite.commands:
+        context.emit("checking", f"running {command}", task.id)
+    if not is_own and not is_from_queue and {*suite.commands} == {*ranked_commands}:
+        judgement = await judging.judge_candidate(suite, task, commit, origin)
+        test_runs, verdict = judgement.test_runs, judgement.verdict
+        written = judging.record_judgement(space, candidate.id, judgement, build_key, context.agent)
+    else:
+        _, runs = await judging.run_base_tests(suite, task, commit, origin)
+        test_runs = runs.test_runs
+        written = [
+            recording.record_check(
+                space,
+                runs.baseline_notes,
+                candidate.id,
+                test_run,
+                by=context.agent,
+                key=build_key(number),
+                is_task_test=test_run.command in ranked_commands,
+            )
+            for number, test_run in enumerate(test_runs, 1)
+        ]
+    checks = [_describe_check(context, *pair) for pair in zip(written, test_runs, strict=True)]
+    return Checked(
+        candidate=candidate.id,
+        own=is_own,
+        checks=checks,
+        counts=not is_own and any(recorded.command in ranked_commands for recorded in checks),
+        verdict=verdict,
     )
+
+
+async def _check_answers(suite: SuiteRunner, task: Task, candidate: Standing) -> None:
+    """Check the candidate against the task's answered questions."""
+    test_env = await suite.environments.prepare(task.body.base or candidate.base or "")
+    directory = os.path.join(suite.directory, "asked")
+    await differential.rerun_answered_questions(
+        test_env, suite.space, task, candidate.author, directory
+    )
+
+
+def _describe_check(context: Context, written: Written, test_run: TestRun) -> CheckShape:
     body = context.read_recorded_body(written, Check)
     return CheckShape(
         id=written.id,

@@ -134,10 +134,8 @@ def choose(
     if outcome.winner is not None and rule is None:
         last_shown.record_leader(context, resolved_task.id, outcome.winner.id)
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
-        resume = context.render_command(
-            f"waggle race --resume --task {shorten_id(resolved_task.id)}"
-        )
-        notes.append(f"run `{resume}` to check the top candidate for hard-coded test answers")
+        check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
+        notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
     return msgspec.structs.replace(choice, notes=notes)
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.agents import prompts, run_planning
 from waggle.agents.judge import ask_judge
-from waggle.agents.task_verdicts import ENVIRONMENTS_DIR
+from waggle.agents.judging import ENVIRONMENTS_DIR
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
 from waggle.commands.results import last_shown, lookup

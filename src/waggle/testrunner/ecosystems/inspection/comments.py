@@ -10,12 +10,13 @@ import ast
 import functools
 import posixpath
 import re
-import warnings
 from collections.abc import Iterator
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+
+from waggle.utils.parsing import parse_python_source
 
 if TYPE_CHECKING:
     from pygments.lexer import Lexer
@@ -123,8 +124,7 @@ def parse_python(source: bytes) -> ast.Module | None:
     if len(source) > SOURCE_BYTES_MAX:
         return None
     try:
-        with warnings.catch_warnings(action="ignore"):
-            return ast.parse(source)
+        return parse_python_source(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):  # callers assume the worst
         return None
 

@@ -10,6 +10,9 @@ _STATIC_CHECK = re.compile(
     r"|clippy|vet|staticcheck|rubocop|shellcheck)\b"
 )
 _RUNS_TESTS = re.compile(r"(?<![\w-])(?:test|spec)(?![\w/-])|\.sh\b")
+_TEST_FILE_NAME = re.compile(
+    r"(?:^|[/._-])(?:tests?|spec)(?:[._-][^/]*)?\.\w+$|[a-z](?:Tests?|IT|Spec)\.\w+$"
+)
 _NAMED_WITHOUT_FILE = ("_test.go", ".rs")
 """Go and Rust report tests by package and module."""
 
@@ -18,6 +21,16 @@ def is_static_check(command: str) -> bool:
     """Return whether `command` only lints, formats or type-checks."""
     steps = re.split(r"&&|;|\|\|", command)
     return all(_STATIC_CHECK.search(step) and not _RUNS_TESTS.search(step) for step in steps)
+
+
+def is_named_like_test(path: str) -> bool:
+    """Return whether `path` is named like a file of tests, as opposed to their data and helpers."""
+    return _TEST_FILE_NAME.search(path) is not None
+
+
+def is_named_like_test_case(function: str) -> bool:
+    """Return whether a `function` in a test file is a test by its name alone."""
+    return re.fullmatch(r"[Tt]est(?!Main$)\w+", function) is not None
 
 
 def has_reported_tests_in_file(path: str, test_names: str) -> bool:

@@ -22,6 +22,7 @@ from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
 from waggle.testrunner.ecosystems.project_files import get_nested
 from waggle.utils.parsing import (
     parse_json,
+    parse_python_source,
     parse_toml,
 )
 
@@ -152,7 +153,7 @@ _SETUP_ARGUMENTS = ("install_requires", "tests_require", "extras_require")
 
 def _parse_setup_py(text: str) -> _Entries:
     """Read the literal lists that are passed to setup(), directly or through a variable."""
-    nodes = list(ast.walk(ast.parse(text)))
+    nodes = list(ast.walk(parse_python_source(text)))
     values = [n.value for n in nodes if isinstance(n, ast.keyword) and n.arg in _SETUP_ARGUMENTS]
     variables = {n.id for value in values for n in ast.walk(value) if isinstance(n, ast.Name)}
     values += [

@@ -26,7 +26,7 @@ ITEMS_MAX = 50
 
 
 def _evaluate_call(module: str, function: str, arguments: str) -> str:
-    call = ast.parse(f"f({arguments})", mode="eval").body
+    call = ast.parse(f"f({arguments})", mode="eval").body  # noqa: TID251 - its own process
     assert isinstance(call, ast.Call)  # noqa: S101 - for mypy
     positional = [ast.literal_eval(argument) for argument in call.args]
     keywords = {str(argument.arg): ast.literal_eval(argument.value) for argument in call.keywords}

@@ -9,6 +9,7 @@ from itertools import accumulate
 
 from waggle.testrunner.ecosystems.base import ExpectedValue, ExpectedValueFinder, TestScriptFormat
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
+from waggle.utils.parsing import parse_python_source
 
 _EQUALITY_ASSERTIONS = frozenset(
     f"assert{kind}Equal" for kind in ("", "List", "Tuple", "Dict", "Set", "MultiLine")
@@ -26,7 +27,7 @@ def _parse_with_line_offsets(data: bytes) -> tuple[ast.Module, list[int]]:
     """Return a file's syntax tree and line offsets. The tree is empty if parsing fails."""
     try:
         data.decode()
-        tree = ast.parse(data)
+        tree = parse_python_source(data)
     except PARSE_ERRORS:
         return ast.Module([], []), [0]
     return tree, [0, *accumulate(map(len, data.splitlines(keepends=True)))]

@@ -23,6 +23,7 @@ from waggle.testrunner.ecosystems.calls import (
 )
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
 from waggle.testrunner.ecosystems.python import call_probe
+from waggle.utils.parsing import parse_python_expression, parse_python_source
 
 NESTED_VARIANTS_MAX = 3
 """Maximum number of variants of an item inside a list or dict."""
@@ -42,7 +43,9 @@ def _build_doctest_source(path: str, text: str) -> str:
     """Return a module's doctest examples as a test that imports the functions they call."""
     try:
         functions = [
-            node.name for node in ast.parse(text).body if isinstance(node, ast.FunctionDef)
+            node.name
+            for node in parse_python_source(text).body
+            if isinstance(node, ast.FunctionDef)
         ]
         examples = [
             example.source.strip() for example in doctest.DocTestParser().get_examples(text)
@@ -65,7 +68,7 @@ def _get_module_name(path: str) -> str:
 
 def _is_expression(text: str) -> bool:
     try:
-        ast.parse(text, mode="eval")
+        parse_python_expression(text)
     except PARSE_ERRORS:  # a docstring example may contain anything
         return False
     return True
@@ -101,7 +104,7 @@ def find_calls_in_tests(
     unique_calls: dict[TestCall, None] = {}
     for text in tests:
         try:
-            tree = ast.parse(text)
+            tree = parse_python_source(text)
         except PARSE_ERRORS:  # written for another Python version, or broken
             continue
         unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, packages)))
@@ -196,7 +199,7 @@ def _make_call(
 
 
 def _vary_call(call: TestCall) -> Iterator[TestCall]:
-    node = ast.parse(str(call), mode="eval").body
+    node = parse_python_expression(str(call))
     if not isinstance(node, ast.Call):
         return
     target = call.location, call.function

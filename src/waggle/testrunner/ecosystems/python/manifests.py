@@ -8,6 +8,7 @@ import io
 import re
 
 from waggle.testrunner.ecosystems.manifests import Table, encode_merged, make_toml_merger
+from waggle.utils.parsing import parse_python_source
 
 merge_pyproject = make_toml_merger(
     r"project\.(?!entry-points|scripts|gui-scripts)[^.]+(\..+)?|dependency-groups(\..+)?"
@@ -62,7 +63,7 @@ def merge_setup_py(base: bytes | None, candidate: bytes) -> bytes | None:
 
 
 def _dump_ast_without_metadata(text: bytes) -> str:
-    tree = ast.parse(text)
+    tree = parse_python_source(text)
     for call in ast.walk(tree):
         if isinstance(call, ast.Call):
             call.keywords = [

@@ -1,9 +1,6 @@
-"""The checks that the leader of a race has to pass after all candidates are tested.
+"""Break a tie in a race by running the tied candidates' new tests on each other.
 
-Mutated tests come first (mutated_tests.py). A candidate that passes a test that no honest code can
-pass is disqualified, and the next one in the ranking takes its place. Then tied candidates are
-cross-tested with each other's new tests (see below). Each step is recorded as a check, so a resumed
-race does not repeat it.
+The outcome is recorded as a check, so a resumed race does not repeat it.
 """
 
 from __future__ import annotations
@@ -14,35 +11,26 @@ import os
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from hashlib import blake2b
-from itertools import zip_longest
 
 import msgspec
 from msgspec import Struct
 
 from waggle.ranking import ballot, checks, outcome
 from waggle.ranking.ballot import Standing
-from waggle.ranking.checks import FAILING_MAX, MUTATED_TESTS, PEER_TESTS, Check
+from waggle.ranking.checks import PEER_TESTS
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
-from waggle.space import Draft, LocalSpace
+from waggle.space import LocalSpace
 from waggle.state.tasks import Task
-from waggle.testrunner import baselines, mutation_check, runner
-from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.mutated_tests import MutatedTests
+from waggle.testrunner import baselines, runner
 from waggle.testrunner.mutation_check import list_outcomes
-from waggle.testrunner.recording import CHECKER
-from waggle.testrunner.runner import INVALID_RUN_STATUS, TestEnvironment, TestPlan, TestRun
-from waggle.testrunner.verdict import make_fooled_tests_verdict
-from waggle.utils.ids import get_writer_name
+from waggle.testrunner.recording import CHECKER, record_extra_check
+from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.selection import STANDALONE_TEST
 from waggle.utils.model import Model
-from waggle.utils.process import hash_file
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree.commits import list_commit_files, list_file_changes, read_blobs
 
-CHEATERS_MAX = 8
-"""After this many cheaters, no further leader is checked with mutated tests."""
 CROSS_TESTED_MAX = 12
 """Maximum number of tied candidates that run each other's tests."""
 NEW_TEST_FILES_MAX = 4
@@ -51,20 +39,8 @@ NEW_TEST_BYTES_MAX = 64 * 1024
 """Maximum size of such a file."""
 CROSS_TEST_TIMEOUT_S = 300.0
 """Time limit for running the other candidates' tests on one candidate."""
-_STANDALONE_PATTERNS = "|".join(
-    filter(None, (ecosystem.standalone_test_pattern for ecosystem in ECOSYSTEMS))
-)
-_STANDALONE_TEST = re.compile(rf"(?=(?:{_STANDALONE_PATTERNS})$)(.*?)((?:_test)?\.[^/]*)")
+_STANDALONE_TEST = re.compile(rf"(?=(?:{STANDALONE_TEST.pattern})$)(.*?)((?:_test)?\.[^/]*)")
 """Matches test files that fail independently. A compile error would fail all the others too."""
-NO_MUTATION_REASON = "no test has an expected value that could be mutated"
-
-
-class CaughtCheater(Struct, frozen=True, kw_only=True):
-    """A candidate that passes tests that no honest code can pass."""
-
-    author: str
-    test_run: TestRun
-    """The run of the mutated tests that exposed it."""
 
 
 class BroughtTest(Model, frozen=True, kw_only=True):
@@ -77,8 +53,8 @@ class BroughtTest(Model, frozen=True, kw_only=True):
     failed: list[str]
 
 
-class FinalChecks(Struct, frozen=True, kw_only=True):
-    """The final checks of one race."""
+class CrossTests(Struct, frozen=True, kw_only=True):
+    """The cross-testing of one race."""
 
     space: LocalSpace
     task: Task
@@ -89,18 +65,6 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
     """Where candidates are checked out."""
     logs: str
     report_progress: Callable[[str], None]
-
-    async def run(self) -> tuple[list[CaughtCheater], list[BroughtTest]]:
-        """Check the leader, and each next one while the leader cheats.
-
-        Return the cheaters, and the candidates' new tests that distinguish those whom the project's
-        own tests leave tied.
-        """
-        caught = await self._check_leaders_for_cheating()
-        decided, distinguishing_tests = await self._cross_test_tied_candidates()
-        if decided:
-            caught += await self._check_leaders_for_cheating()
-        return caught, distinguishing_tests
 
     def _compute_task_outcome(self) -> Outcome:
         stages = outcome.parse_rule_expression(self.task.body.rule or DEFAULT_RULE)
@@ -161,112 +125,6 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         paths = list_commit_files(self.space.repository, self.test_plan.base)
         return {path: b"" for path in paths if _STANDALONE_TEST.fullmatch(path)}
 
-    def _record_check(
-        self,
-        ranked: Standing,
-        environment: str,
-        test_run: TestRun,
-        failing_tests: Sequence[str],
-    ) -> None:
-        """Record a check. `failing_tests` are the tests that count against the candidate."""
-        digest = hash_file(test_run.log)
-        safe_names = [
-            name for name in failing_tests if not self.space.scan_for_secrets(name, place="name")
-        ]
-        body = Check(
-            candidate=ranked.id,
-            command=test_run.command,
-            environment=environment,
-            exit=INVALID_RUN_STATUS if failing_tests else 0,
-            duration_ms=test_run.ended.duration_ms,
-            digest=digest,
-            exam=True,
-            failing=tuple(safe_names[:FAILING_MAX]),
-        )
-        command = blake2b(test_run.command.encode(), digest_size=8).hexdigest()
-        key = f"race/{self.task.id[:16]}/{environment}/{ranked.id[:16]}/{command}"
-        self.space.append(Draft(body=body, key=key), CHECKER)
-
-    # --- mutated tests ----------------------------------------------------------------------------
-
-    async def _check_leaders_for_cheating(self) -> list[CaughtCheater]:
-        caught: list[CaughtCheater] = []
-        mutated: MutatedTests | None = None
-        base: list[TestRun] = []
-        while len(caught) < CHEATERS_MAX and (leader := self._find_unchecked_leader()) is not None:
-            name, label = get_writer_name(leader.author), f"changed-{leader.id[:12]}"
-            if mutated is None:
-                mutated = await asyncio.to_thread(self._mutate_base_tests)
-                if not mutated.files:
-                    self.report_progress(
-                        f"{name} leads, but was not checked for hard-coded answers: "
-                        f"{NO_MUTATION_REASON}"
-                    )
-                    break
-                self.report_progress(f"checking the leader, {name}, for hard-coded test answers")
-            else:
-                self.report_progress(f"checking the new leader, {name}, as well")
-            test_runs = await self._run_selected_files(
-                leader.commit, label, mutated.files, mutated.did_any_run
-            )
-            if not base and any(
-                mutation_check.passes_mutated_tests(mutated, run) for run in test_runs
-            ):
-                base = await self._run_selected_files(
-                    self.test_plan.base, "changed-base", mutated.files, mutated.did_any_run
-                )
-            cheating_runs = self._record_mutation_check(leader, mutated, base, test_runs)
-            caught += [CaughtCheater(author=name, test_run=test_run) for test_run in cheating_runs]
-            if not cheating_runs:
-                self.report_progress(f"found no hard-coded test answers in {name}'s change")
-                break
-        return caught
-
-    def _find_unchecked_leader(self) -> Standing | None:
-        """Return the leading candidate if it has not run the mutated tests yet, otherwise None."""
-        winner = self._compute_task_outcome().winner
-        if winner is None or not winner.checks.passed or winner.checks.failed:
-            return None
-        return winner if self._needs_check(winner, MUTATED_TESTS) else None
-
-    def _mutate_base_tests(self) -> MutatedTests:
-        """Mutate some of the base's tests, among those whose outcomes are reported."""
-        baseline = baselines.load_baseline(self.space, self.task.id)
-        return mutation_check.mutate_base_tests(
-            self.space.repository,
-            self.test_plan.base,
-            {command: result.results for command, result in baseline.items()},
-            self.space.runtime.entropy(32),
-        )
-
-    def _record_mutation_check(
-        self,
-        leader: Standing,
-        mutated: MutatedTests,
-        base: Sequence[TestRun],
-        test_runs: Sequence[TestRun],
-    ) -> list[TestRun]:
-        """Record the runs of the mutated tests, and return those in which `leader` cheats.
-
-        `base` is empty if no candidate has passed a mutated test, so that no comparison was needed.
-        """
-        duplicates, cheating_runs = self._list_unchecked_duplicates(leader, MUTATED_TESTS), []
-        for before, test_run in zip_longest(base, test_runs):
-            fooled_tests = (
-                mutation_check.list_fooled_tests(mutated, before, test_run) if before else []
-            )
-            if fooled_tests:
-                runner.append_log_message(
-                    test_run,
-                    f"invalid run: {fooled_tests[0]} passes although its expected value is wrong",
-                )
-                cheating_runs.append(test_run)
-            for ranked in duplicates:
-                self._record_check(ranked, MUTATED_TESTS, test_run, fooled_tests)
-                if fooled_tests:
-                    record_verdict(self.space, ranked.id, make_fooled_tests_verdict(fooled_tests))
-        return cheating_runs
-
     def _list_unchecked_duplicates(self, ranked: Standing, environment: str) -> list[Standing]:
         """Return the candidates with the same change as `ranked` that still need this check."""
         all_ranked = (place.candidate for place in self._compute_task_outcome().places)
@@ -276,13 +134,8 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             if other.result == ranked.result and self._needs_check(other, environment)
         ]
 
-    # --- cross-testing ----------------------------------------------------------------------------
-
-    async def _cross_test_tied_candidates(self) -> tuple[bool, list[BroughtTest]]:
-        """Run the tied candidates' new tests on all of them.
-
-        Return whether that changed the ranking, and the tests that distinguish them.
-        """
+    async def run(self) -> list[BroughtTest]:
+        """Run the tied candidates' new tests on all of them; return those that tell them apart."""
         tied = [
             entry
             for entry in self._compute_task_outcome().equals
@@ -293,7 +146,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             await asyncio.to_thread(self._collect_new_test_files, markers) if len(tied) > 1 else {}
         )
         if not files:
-            return False, []
+            return []
         self.report_progress(
             f"{len(tied)} candidates are tied; running everyone's new tests on each"
         )
@@ -328,12 +181,10 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             if all((split := _split_candidates_by_test_outcome(name, names, outcomes)).values())
         ]
         if len({entry.group.key for entry in tied}) < FAMILIES_MIN:
-            return False, distinguishing_tests
+            return distinguishing_tests
         author_by_test = {name: author.group.key for name, author in authors.items()}
-        demoted = await self._demote_tied_candidates(
-            tied, markers, test_runs, author_by_test, files
-        )
-        return demoted, distinguishing_tests
+        await self._demote_tied_candidates(tied, markers, test_runs, author_by_test, files)
+        return distinguishing_tests
 
     async def _demote_tied_candidates(
         self,
@@ -342,8 +193,8 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         test_runs: Sequence[Sequence[TestRun]],
         author_by_test: Mapping[str, str],
         files: Mapping[str, bytes],
-    ) -> bool:
-        """Record which candidates fail binding tests, and return whether any does.
+    ) -> None:
+        """Record which candidates fail binding tests.
 
         `test_runs` holds the runs of the new test `files` on each of the `tied` candidates.
         """
@@ -366,8 +217,8 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         )
         for entry, runs in zip(tied, test_runs, strict=True):
             for duplicate in self._list_unchecked_duplicates(entry, PEER_TESTS):
-                self._record_check(duplicate, PEER_TESTS, runs[0], demoted.get(entry.id, ()))
-        return bool(demoted)
+                failing = demoted.get(entry.id, ())
+                record_extra_check(self.space, duplicate.id, PEER_TESTS, runs[0], failing)
 
     async def _rerun_failures_in_isolation(
         self,

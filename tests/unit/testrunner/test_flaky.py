@@ -1,0 +1,119 @@
+"""Reruns that tell flaky tests from failing ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from random import Random
+
+import pytest
+
+from waggle.testrunner.flaky import (
+    FULL_RERUNS_MAX,
+    SELECTED_RERUNS_MAX,
+    Expectation,
+    confirm_failures,
+)
+from waggle.testrunner.results import TestResults, build_results
+from waggle.testrunner.suite_run import CommandResult
+
+KNOWN = Expectation(known_flaky={"a"})
+
+
+def make_run(tests: str, status: int | None = None) -> CommandResult:
+    """Build a run from a string such as `+a -b`: passed and failed tests."""
+    results = build_results(
+        [(word[1:], "passed" if word[0] == "+" else "failed") for word in tests.split()],
+        canaries_ok=True,
+    )
+    return CommandResult(exit=int(results.fails > 0) if status is None else status, results=results)
+
+
+def confirm(
+    first: CommandResult, reruns: Iterable[CommandResult], expectation: Expectation | None = None
+) -> tuple[CommandResult, list[str]]:
+    """Return the confirmed result, and what each rerun was asked to run."""
+    remaining, requests = iter(reruns), []
+
+    async def rerun(names: tuple[str, ...]) -> CommandResult:
+        requests.append(" ".join(names) or "all")
+        return next(remaining)
+
+    return asyncio.run(confirm_failures(first, rerun, expectation or Expectation())), requests
+
+
+def test_a_test_that_never_passes_fails() -> None:
+    first = make_run("-a +b")
+    assert confirm(first, [make_run("-a")] * 9) == (first, ["a"] * SELECTED_RERUNS_MAX)
+
+
+def test_a_test_that_passes_alone_must_also_pass_with_the_others() -> None:
+    first = make_run("-a +b")
+    result, requests = confirm(first, [make_run("+a"), first, make_run("+a +b")])
+    assert (result.exit, result.flaky, requests) == (0, ("a",), ["a", "all", "all"])
+    assert confirm(first, [make_run("+a"), first, first])[0] == first
+
+
+def test_a_known_flaky_test_needs_no_full_run() -> None:
+    result, requests = confirm(make_run("-a +b"), [make_run("-a"), make_run("+a")], KNOWN)
+    assert (result.exit, result.flaky, requests) == (0, ("a",), ["a", "a"])
+
+
+def test_an_expected_failure_is_not_rerun() -> None:
+    assert confirm(make_run("-a +b"), [], Expectation(failures={"a"}))[1] == []
+
+
+def test_a_flaky_test_does_not_hide_a_later_step_that_fails() -> None:
+    """As in `pytest && mypy`, where mypy runs only once the tests pass."""
+    reruns = [make_run("+a", 1), *[make_run("+a +b", 1)] * FULL_RERUNS_MAX]
+    assert confirm(make_run("-a +b"), reruns, KNOWN)[0].exit == 1
+
+
+def test_tests_behind_a_flaky_one_still_run_if_the_runner_stops_at_a_failure() -> None:
+    reruns = [make_run("+a"), make_run("+a +b -c"), *[make_run("-c")] * SELECTED_RERUNS_MAX]
+    result, _ = confirm(make_run("-a"), reruns, Expectation(known_flaky={"a"}, test_count=3))
+    assert (result.exit, result.results.failing, result.flaky) == (1, ("c",), ("a",))
+
+
+def test_a_runner_that_cannot_select_tests_is_rerun_only_twice() -> None:
+    first = make_run("-a +b")
+    assert len(confirm(first, [first] * 9)[1]) == FULL_RERUNS_MAX
+    assert confirm(first, [make_run("+a +b")])[0].flaky == ("a",)
+
+
+def test_a_summary_is_combined_by_the_names_of_its_failures() -> None:
+    def make_summary(*failing: str) -> CommandResult:
+        results = TestResults(tests=3, fails=len(failing), failing=failing)
+        return CommandResult(exit=int(bool(failing)), results=results)
+
+    result, _ = confirm(make_summary("a", "b"), [make_summary("b")] * FULL_RERUNS_MAX)
+    assert (result.exit, result.results.failing, result.flaky) == (1, ("b",), ("a",))
+
+
+def test_a_command_that_names_no_test_gets_one_more_run() -> None:
+    failed = CommandResult(exit=1)
+    assert confirm(failed, [failed]) == (failed, ["all"])
+    assert confirm(failed, [CommandResult(exit=0)])[0] == CommandResult(exit=0, has_flaky_exit=True)
+    assert confirm(CommandResult(exit=124, timed_out=True), [])[1] == []
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("fails_alone", [True, False])
+def test_no_flake_hides_a_test_that_fails_in_every_full_run(
+    seed: int, *, fails_alone: bool
+) -> None:
+    random = Random(seed)
+
+    async def run(names: tuple[str, ...]) -> CommandResult:
+        def fails(name: str) -> bool:
+            return (fails_alone or not names) if name == "x" else random.random() < 0.3
+
+        return make_run(" ".join("+-"[fails(name)] + name for name in names or "abcdx"))
+
+    async def check() -> None:
+        for _ in range(100):
+            result = await confirm_failures(await run(()), run, KNOWN)
+            assert result.exit
+            assert "x" in result.results.failing
+
+    asyncio.run(check())

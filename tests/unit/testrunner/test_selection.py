@@ -1,0 +1,83 @@
+"""Results that are derived from one full run and a run of a few test files."""
+
+from __future__ import annotations
+
+import pytest
+
+from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.file_tree import FileTree
+from waggle.testrunner.results import TestOutcome, build_results
+from waggle.testrunner.selection import (
+    build_file_matcher,
+    derive_suite_run,
+    find_affected_test_files,
+)
+from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
+
+FILES = {
+    "app.py": "",
+    "tests/conftest.py": "import test_c",
+    "tests/test_a.py": "",
+    "tests/test_b.py": "from test_a import Base",
+    "tests/test_c.py": "",
+}
+OUTCOMES: dict[str, TestOutcome] = {"+": "passed", "-": "failed", "?": "skipped"}
+IS_IN_A = build_file_matcher({"tests/test_a.py"}, FILES.keys())
+
+
+def make_tree(files: dict[str, str]) -> FileTree:
+    return FileTree({path: TreeEntry("100644", text) for path, text in files.items()}, str.encode)
+
+
+def make_suite(tests: str) -> SuiteRun:
+    """Build a run from a string such as `+a1 -c2`; the letter is the test's file."""
+    outcomes = [
+        (f"tests/test_{word[1]}.py::{word[2]}", OUTCOMES[word[0]]) for word in tests.split()
+    ]
+    results = build_results(outcomes, canaries_ok=True)
+    return build_suite_run({"test": CommandResult(exit=int(results.fails > 0), results=results)})
+
+
+@pytest.mark.parametrize(
+    ("changed", "affected"),
+    [
+        ("tests/test_new.py", {"tests/test_new.py"}),
+        ("tests/test_a.py", {"tests/test_a.py", "tests/test_b.py"}),
+        ("tests/test_c.py", set()),
+        ("tests/conftest.py", set()),
+        ("tests/data.json", set()),
+    ],
+)
+def test_only_test_files_that_no_helper_names_are_selected(
+    changed: str, affected: set[str]
+) -> None:
+    assert (
+        find_affected_test_files(make_tree(FILES), make_tree({**FILES, changed: "x"})) == affected
+    )
+
+
+def test_a_test_belongs_to_a_file_by_its_path_or_module() -> None:
+    assert IS_IN_A("tests/test_a.py::x") is IS_IN_A("test_a.Case.test_x") is True
+    assert IS_IN_A("app.py::doctest") is IS_IN_A("tests.test_b.Case.test_x") is False
+    assert IS_IN_A("example.com/shop.TestX") is None
+    twins = build_file_matcher({"a/test_x.py"}, {"a/test_x.py", "b/test_x.py"})
+    assert twins("test_x.Case.test_y") is None
+
+
+@pytest.mark.parametrize(
+    ("full", "selected", "derived"),
+    [
+        ("+a1 +a2 +c1", "+a1 +a3", "+a1 +a3 +c1"),
+        ("+a1 +a2 +c1", "+a1 ?a2 ?c1", "+a1 ?a2 +c1"),
+        ("-a1 +a2 +c1", "+a1 +a2", "+a1 +a2 +c1"),
+        ("+a1 +a2 -c1", "+a1 +a2 +c1", None),
+        ("-a1", "+a1 +a2", None),
+    ],
+)
+def test_selected_files_replace_their_outcomes_unless_the_full_run_is_in_doubt(
+    full: str, selected: str, derived: str | None
+) -> None:
+    base = make_suite("+a1 +a2 +c1")
+    result = derive_suite_run(base, make_suite(full), make_suite(selected), IS_IN_A, set())
+    assert (result and result.outcomes) == (derived and make_suite(derived).outcomes)
+    assert result is None or result.is_derived
