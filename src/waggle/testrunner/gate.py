@@ -297,7 +297,8 @@ class _GateRuns:
             change.code,
             change.opened_tests,  # their new expectation may equal the mutated one
         )
-        if not mutated.files:
+        unmutated = evidence.runs.get("old") or evidence.runs["own"]
+        if not mutated.files or unmutated.setup_error:
             return None
         old = await asyncio.to_thread(self._build_commit_for_run, "old")
         files = selection.select_test_files(base, mutated.files)
@@ -305,7 +306,12 @@ class _GateRuns:
         if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
             base_runs = await self._run_mutated(self.base, mutated, files)
             for base_run, test_run in zip(base_runs, test_runs, strict=True):
-                if fooled := mutation_check.list_fooled_tests(mutated, base_run, test_run):
+                passed = mutation_check.list_fooled_tests(mutated, base_run, test_run)
+                # A change of behavior may yield the wrong value, but then fails with the right one.
+                result = unmutated.commands[test_run.command]
+                if fooled := [
+                    name for name in passed if not result.exit or name in unmutated.passing
+                ]:
                     message = (
                         f"invalid run: {fooled[0]} passes although its expected value is wrong"
                     )

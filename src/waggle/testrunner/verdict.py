@@ -227,6 +227,8 @@ def _fail_if_rejected(evidence: Evidence) -> Verdict | None:
 def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
     if not evidence.change.code:
         return None
+    if "old" not in evidence.runs:  # a test is fooled only if it passes with both values
+        _get_run(evidence, _select_old_harness_run_name(evidence))
     if evidence.fooled_tests is None:
         raise _RunNeededError(RunRequest("mutated"))
     if not evidence.fooled_tests:
