@@ -14,7 +14,7 @@ from waggle.git.subprocess_git import Git
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network import gateway
 from waggle.state.tasks import Task
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import write_private_file
 from waggle.workqueue import policy, target
 
 _RACE_HOSTS_FILE = "network.json"
@@ -90,12 +90,6 @@ def save_race_hosts(context: Context, task: Task, added: Sequence[str]) -> None:
     if added:
         path = context.space.get_run_path(task.id, _RACE_HOSTS_FILE)
         write_private_file(path, msgspec.json.encode(added).decode())
-
-
-def load_race_hosts(context: Context, task: Task) -> tuple[str, ...]:
-    """Return the `--network` values of the race on `task`."""
-    path = context.space.get_run_path(task.id, _RACE_HOSTS_FILE)
-    return read_cache_file(path, tuple[str, ...]) or ()
 
 
 def describe_settings_change(context: Context, base: str, commit: str) -> str:

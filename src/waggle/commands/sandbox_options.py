@@ -16,9 +16,7 @@ from waggle.sandbox import backend
 from waggle.sandbox.backend import SandboxChoice
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
-from waggle.state.tasks import Task
 from waggle.store import invitation_secret, operator_key
-from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.workqueue import policy as work_policy
 from waggle.workqueue import untrusted_tasks
@@ -140,22 +138,6 @@ def _apply_forge_restrictions(
     if has_forge_changes or allow_list.is_forge_configured(context, options.policy_commit):
         return untrusted_tasks.withhold_forge_tokens(test_env)
     return test_env
-
-
-def build_environment_cache(
-    context: Context, task: Task, directory: str, setup: str | None = None
-) -> EnvironmentCache:
-    """Return a task's test environments under `directory`; `setup` overrides the task's."""
-    setup = setup or (task.body.setup if context.is_task_from_this_device(task) else None)
-    return EnvironmentCache(
-        build_test_environment(
-            context, SandboxOptions(network=allow_list.load_race_hosts(context, task), task=task.id)
-        ),
-        setup,
-        directory,
-        context.space.get_run_path(task.id),
-        lambda message: context.emit("checking", message, task.id),
-    )
 
 
 def _resolve_choice(context: Context, options: SandboxOptions) -> SandboxChoice:

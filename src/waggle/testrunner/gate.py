@@ -31,9 +31,7 @@ from waggle.testrunner.suite_run import SuiteRun, find_excusable_failures, find_
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 from waggle.testrunner.visibility import check_change_was_seen
-from waggle.utils.process import read_last_lines
 
-OUTPUT_LINES_MAX = 30
 _NO_MUTATION = (
     "not checked for code that subverts assertions: no test has an expected value to change"
 )
@@ -81,19 +79,6 @@ class GateResult(Struct, frozen=True, kw_only=True):
             return False
         has_new_failures = find_new_failures(self.evidence.runs["base"], own, self.evidence.excuses)
         return not has_new_failures and (verdict.is_accepted or verdict.awaits_review)
-
-    def read_failure_output(self) -> str:
-        """Return the end of the output of the first command that counts against it, or ""."""
-        test_runs = self.own.test_runs if self.own else ()
-        failed = [test_run for test_run in test_runs if test_run.ended.exit]
-        excused = set(self.verdict.already_failing)
-        new = [
-            test_run
-            for test_run in failed
-            if not (test_run.results and test_run.results.failing)
-            or not excused.issuperset(test_run.results.failing)
-        ]
-        return next((read_last_lines(run.log, OUTPUT_LINES_MAX) for run in new or failed), "")
 
 
 async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResult:

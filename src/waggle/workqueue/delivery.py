@@ -39,12 +39,11 @@ from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.ci_files import explain_ci_change
 from waggle.workqueue.commit_hooks import run_commit_hooks
 from waggle.workqueue.commit_message import build_commit_message, clean_message
+from waggle.workqueue.failure_output import read_failure_output
 from waggle.workqueue.model import NEWER_GATE, AttemptPlan
 from waggle.worktree import commits
 from waggle.worktree.diff import is_same_change
 
-OUTPUT_CHARS_MAX = 1200
-"""This much of a failing command's output is kept for the next attempt's prompt."""
 _DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
@@ -69,10 +68,8 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     reviews: ReviewPolicy
     listen: Callable[[Event], None]
     session: str | None = None
-    under_test: set[tuple[str, int]] = field(default_factory=set)
-    """The task and slot of each run whose candidate is being tested now."""
     publishing: set[tuple[str, int]] = field(default_factory=set)
-    """Like `under_test`, but until the candidate is published, so including hooks and review."""
+    """The task and slot of each run whose candidate is being tested, reviewed or published."""
 
 
 class Delivery:
@@ -86,13 +83,11 @@ class Delivery:
         self.plan = plan
         self.base = run.base or plan.base
         self._is_from_forge = is_forge_task(self.space.refresh_view(), task.id)
-        self.has_started = False
         self.verdict: Verdict | None = None
         """Set once the candidate is published."""
 
     async def publish(self, submission: Submission) -> DeliveryResult:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
-        self.has_started = True
         self.context.publishing.add((self.task.id, self.run.slot))
         try:
             return await self._judge_and_publish(submission)
@@ -103,13 +98,9 @@ class Delivery:
         self._emit("checking")
         message = submission.claims.message or self.plan.message or None
         submission = replace(submission, claims=replace(submission.claims, message=message))
-        self.context.under_test.add((self.task.id, self.run.slot))
-        try:
-            tests = await self.context.tests.with_extra_commands(self.task.body.tests)
-            origin = self._build_origin(submission)
-            judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
-        finally:
-            self.context.under_test.discard((self.task.id, self.run.slot))
+        tests = await self.context.tests.with_extra_commands(self.task.body.tests)
+        origin = self._build_origin(submission)
+        judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
         gate_result = judgement.gate
         if _may_land(gate_result.verdict):
             gate_result, submission = await self._run_hooks(gate_result, submission)
@@ -117,7 +108,8 @@ class Delivery:
         if vote is not None:
             gate_result = self._apply_vote(gate_result, vote)
         own = gate_result.own
-        if own and gate_result.has_passed_in_full and tests is self.context.tests:
+        are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
+        if own and gate_result.has_passed_in_full and are_branch_tests:
             # Merged onto its own base, the candidate gives this tree, which is tested now.
             check = tests.build_tree_check_entry(submission.commit, own, passes=True)
             self.space.append(Draft(body=check), self.context.by)
@@ -311,11 +303,11 @@ class Delivery:
         verdict = gate_result.verdict
         if verdict.kind != "failed":
             return ""
-        has_test_failure = verdict.failing_tests or not gate_result.evidence.rejection
-        output = gate_result.read_failure_output()[-OUTPUT_CHARS_MAX:] if has_test_failure else ""
-        if not output.strip() or self.space.scan_for_secrets(output, place="note"):
+        is_test_failure = verdict.failing_tests or not gate_result.evidence.rejection
+        if gate_result.own is None or not is_test_failure:
             return verdict.reason
-        return f"{verdict.reason}\n{output}"
+        output = read_failure_output(self.space, gate_result.own, verdict.failing_tests)
+        return f"{verdict.reason}\n{output}".strip()
 
     def _emit(self, event: EventName, **fields: str | int | None) -> None:
         fields |= {"slot": self.run.slot, "agent": self.run.name}

@@ -208,8 +208,8 @@ def test_only_runs_that_can_change_the_verdict_are_requested() -> None:
     assert list_requests("new test passes anyway") == [
         "base",
         "own",
-        "mutated",
         "old",
+        "mutated",
         "reads",
         "probe",
     ]
