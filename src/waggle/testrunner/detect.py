@@ -8,15 +8,27 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 
+from msgspec import Struct, structs
+
+from waggle.testrunner.check_trace import (
+    CheckTracer,
+    Invocation,
+    is_within,
+    mark_as_checks,
+    split_script,
+)
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems.base import TestCommand
-from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.base import Ecosystem, TestCommand
+from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
+from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.relative_paths import iterate_ancestors, prepend_cd
 
-SUBPROJECTS_MAX = 12
-"""Maximum number of subdirectories with their own test commands."""
+COMMANDS_MAX = 12
+"""Maximum number of detected commands. The tests of further packages are only named."""
+PACKAGES_MAX = 100
+"""Maximum number of directories that are searched for tests, shallowest first."""
 FILES_READ_MAX = 50
 """Maximum number of files that are read to check whether they contain tests."""
 _MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
@@ -32,32 +44,120 @@ _TEST_DECLARATION = re.compile(
 )
 
 
-def find_test_command(root: str, environ: Mapping[str, str]) -> TestCommand | None:
-    """Return the test command of the project in `root`, or None if it has no tests.
+class PackageTests(Struct, frozen=True, kw_only=True):
+    """The tests of one language in one directory."""
 
-    This may start the user's own tools to see what is installed, but never the project's code.
+    directory: str
+    command: str
+    """The command, to be run in the repository's root."""
+    reason: str
+    is_run: bool = True
+    """False if they cannot run here yet, or there are too many packages. Tell the user then."""
+    install: str = ""
+    """The command that installs their missing dependencies, to be run in `directory`."""
+    obstacle: str = ""
+    """Why they cannot run here, unless `install` fixes that."""
+
+
+def find_package_tests(
+    project: Project, near: str = "", setup: str | None = None, tracked: Collection[str] = ()
+) -> list[PackageTests]:
+    """Return the tests of the nearest project at or above `near`, and of every package in it.
+
+    `setup` is the command that prepares them. If the `tracked` files are known, only they mark a
+    package. This may start the user's own tools to see what is installed, but never the project's
+    code.
     """
-    project = Project(root, environ)
-    return (
-        _find_command_in_dir(project)
-        or _find_commands_in_subdirs(project)
-        or _find_fallback_command(project)
-    )
-
-
-def find_nearest_test_command(
-    root: str, directory: str, environ: Mapping[str, str]
-) -> tuple[str, TestCommand | None]:
-    """Return the directory and test command of the nearest project at or above `directory`."""
-    for ancestor in iterate_ancestors(directory):
-        project = Project(os.path.join(root, ancestor), environ)
-        if (
-            ancestor
-            and project.find_existing(*_MARKERS)
-            and (command := _find_command_in_dir(project))
+    for top in iterate_ancestors(near):
+        if (not top or project.enter(top).find_existing(*_MARKERS)) and (
+            found := _find_tests_below(project, top, setup, tracked or project.files)
         ):
-            return ancestor, command
-    return "", find_test_command(root, environ)
+            return found
+    fallback = _find_fallback_command(project)
+    return [_locate_tests("", "", fallback, setup)] if fallback else []
+
+
+def find_test_command(root: str, environ: Mapping[str, str]) -> PackageTests | None:
+    """Return the main tests of the project in `root`, or None if it has none."""
+    return next(iter(find_package_tests(Project(root, environ))), None)
+
+
+def _find_tests_below(
+    project: Project, top: str, setup: str | None, paths: Collection[str]
+) -> list[PackageTests]:
+    """Return a command for each package in `top` whose tests no earlier command runs."""
+    tracer = CheckTracer(project)
+    found: list[PackageTests] = []
+    running: list[Invocation] = []
+    for directory in _list_package_dirs(top, paths):
+        if found and AUXILIARY_DIR.search(directory.removeprefix(top)):
+            break
+        package = project.enter(directory)
+        for ecosystem, detected in _find_commands_in_dir(package):
+            tests = _locate_tests(top, directory, detected, setup)
+            invocations = mark_as_checks(tracer.trace_script(tests.command))
+            if found and tracer.is_covered(invocations, running):
+                continue
+            # The main tests of a project run even if they cannot, so that the reason is reported.
+            is_main = not any(is_within(directory, other.directory) for other in found)
+            if not (is_main or detected.combinable):
+                if not _has_tests(ecosystem, package):
+                    continue
+                install = ecosystem.find_setup_command(package) or ""
+                if not _is_installed_by(setup, directory, install):
+                    obstacle = "" if install else "its tools or dependencies are not installed"
+                    tests = structs.replace(tests, is_run=False, install=install, obstacle=obstacle)
+            found.append(tests)
+            running += invocations
+    return _limit_commands(found, top)
+
+
+def _list_package_dirs(top: str, paths: Collection[str]) -> list[str]:
+    """Return `top` and the packages below it: parents first, and examples and the like last."""
+    directories = {os.path.dirname(path) for path in paths if os.path.basename(path) in _MARKERS}
+    below = [
+        name for name in directories - {top} if is_within(name, top) and not is_skipped_path(name)
+    ]
+    below.sort(
+        key=lambda name: (bool(AUXILIARY_DIR.search(name[len(top) :])), name.count("/"), name)
+    )
+    return [top, *below[:PACKAGES_MAX]]
+
+
+def _locate_tests(top: str, directory: str, tests: TestCommand, setup: str | None) -> PackageTests:
+    """Return `tests` as they run from the root, in the environment that `setup` gives them."""
+    reason = tests.reason
+    if directory != top:
+        reason = f"{directory}: {reason}"
+        setup = " && ".join(_list_setup_steps(setup, directory))
+    command = prepend_cd(directory, adapt_to_setup(setup, tests.command))
+    return PackageTests(directory=directory, command=command, reason=reason)
+
+
+def _list_setup_steps(setup: str | None, directory: str) -> list[str]:
+    return [step.command for step in split_script(setup or "") if step.directory == directory]
+
+
+def _is_installed_by(setup: str | None, directory: str, install: str) -> bool:
+    """Return whether `setup` runs the program of `install`, if known, in `directory`."""
+    return any(install.partition(" ")[0] in step for step in _list_setup_steps(setup, directory))
+
+
+def _has_tests(ecosystem: Ecosystem, package: Project) -> bool:
+    sources = [name for name in package.files if name.endswith(ecosystem.source_suffixes)]
+    if ecosystem.restore_inline_tests is None:
+        return any(map(is_test_path, sources))
+    texts = map(package.read_text, sources[:FILES_READ_MAX])
+    return any(re.search(ecosystem.test_declaration_pattern, text) for text in texts)
+
+
+def _limit_commands(found: list[PackageTests], top: str) -> list[PackageTests]:
+    """Keep within `COMMANDS_MAX`. The tests in `top` are better than an arbitrary selection."""
+    run = [tests for tests in found if tests.is_run]
+    if len(run) <= COMMANDS_MAX:
+        return found
+    kept = [tests for tests in run if tests.directory == top] or run[:COMMANDS_MAX]
+    return [structs.replace(tests, is_run=tests in kept) for tests in found]
 
 
 def adapt_to_setup(setup: str | None, command: str) -> str:
@@ -67,14 +167,12 @@ def adapt_to_setup(setup: str | None, command: str) -> str:
     return command
 
 
-def _find_command_in_dir(project: Project) -> TestCommand | None:
-    """Combine the commands of all ecosystems that have tests in the project's root directory."""
+def _find_commands_in_dir(project: Project) -> Iterator[tuple[Ecosystem, TestCommand]]:
+    """Yield the command of each ecosystem that has tests in the project's root directory."""
     marked = [item for item in ECOSYSTEMS if project.find_existing(*item.markers)]
-    if not marked:
-        return _find_fallback_command(project, top_level_only=True)
-    commands = [tests for item in marked if (tests := item.find_test_command(project))]
-    joined = [*commands[:1], *(item for item in commands[1:] if item.combinable)]
-    return _join_commands(joined, [item.command for item in joined])
+    if not marked and (fallback := _find_fallback_command(project, top_level_only=True)):
+        yield Ecosystem(), fallback
+    yield from ((item, tests) for item in marked if (tests := item.find_test_command(project)))
 
 
 def _find_fallback_command(project: Project, *, top_level_only: bool = False) -> TestCommand | None:
@@ -94,40 +192,6 @@ def _find_fallback_command(project: Project, *, top_level_only: bool = False) ->
             if (command := ecosystem.find_fallback_test_command(project))
         ),
         None,
-    )
-
-
-def _find_commands_in_subdirs(project: Project) -> TestCommand | None:
-    """Combine the commands of all subprojects, so that any of them that changes is tested."""
-    directories = dict.fromkeys(
-        os.path.dirname(name)
-        for name in project.files
-        if os.path.basename(name) in _MARKERS and 0 < name.count(os.sep) < 3
-    )
-    commands: dict[str, TestCommand] = {}
-    for directory in directories:
-        if len(commands) < SUBPROJECTS_MAX and not any(
-            directory.startswith(f"{item}/") for item in commands
-        ):
-            item = _find_command_in_dir(Project(project.resolve_path(directory), project.environ))
-            if item:
-                commands[directory] = item
-    return _join_commands(
-        [
-            TestCommand(command=item.command, reason=f"{directory}: {item.reason}")
-            for directory, item in commands.items()
-        ],
-        [prepend_cd(directory, item.command) for directory, item in commands.items()],
-    )
-
-
-def _join_commands(detected: Sequence[TestCommand], commands: Sequence[str]) -> TestCommand | None:
-    if not detected:
-        return None
-    if len(commands) > 1 or commands[0] != detected[0].command:
-        commands = [f"({item})" if "&&" in item else item for item in commands]
-    return TestCommand(
-        command=" && ".join(commands), reason="; ".join(item.reason for item in detected)
     )
 
 

@@ -143,8 +143,7 @@ class Examined(Model, frozen=True, kw_only=True):
 def _format_diagnoses(result: Examined) -> Iterator[str]:
     for finding in result.diagnoses:
         yield f"{finding.severity:<8} {finding.what}"
-        if finding.next_step:
-            yield f"         {finding.next_step}"
+        yield from (f"         {line}" for line in finding.next_step.splitlines())
     if not result.healthy:
         yield "problems found; see the errors above"
     elif any(finding.severity == "warning" for finding in result.diagnoses):
@@ -220,6 +219,7 @@ def doctor(  # noqa: PLR0913 - one for each option
         request = sandbox_tests.TestRequest(tests=test, setup=setup, timeout_s=timeout)
         report, sandbox_findings = _run_sandbox_checks(context, options, None if quick else request)
         findings += sandbox_findings
+        findings += sandbox_tests.check_unrun_checks(context, request)
         findings += forge.check_forge(context)
     is_healthy = all(item.severity != "error" for item in findings)
     return Examined(healthy=is_healthy, diagnoses=findings, sandbox=report)

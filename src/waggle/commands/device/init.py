@@ -10,6 +10,7 @@ import psutil
 
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
+from waggle.commands.proposed_tests import EDIT_HINT, ProposedTests
 from waggle.errors import WaggleError
 from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
@@ -121,6 +122,8 @@ class Initialised(Model, frozen=True, kw_only=True):
     """The changes made to agent configuration files in the working tree."""
     notes: tuple[str, ...]
     """Remaining manual steps for those agents, and anything that was left unchanged."""
+    proposal: ProposedTests | None = None
+    """The settings that would run the project's checks. `init` neither writes nor runs them."""
 
 
 _ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
@@ -137,6 +140,12 @@ def _format_init(result: Initialised) -> Iterator[str]:
     yield from (f"note: {note}" for note in result.notes)
     if result.replica is None:
         return
+    if result.proposal is not None:
+        yield from (f"not run yet: {check}" for check in result.proposal.added)
+        if result.proposal.toml:
+            yield f"to run them, {EDIT_HINT}:"
+            yield from (f"    {line}" for line in result.proposal.toml.splitlines())
+        yield from (f"cannot run: {check}" for check in result.proposal.untranslated)
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
         yield "next: waggle sync"
@@ -166,7 +175,8 @@ def init(
 ) -> Initialised:
     """Set up waggle in this repository.
 
-    Creates waggle's store under .git. It is safe to run again.
+    Creates waggle's store under .git. It is safe to run again. Also proposes test commands for
+    .waggle.toml, from the CI workflow or the package scripts, but runs none of them.
     """
     if remove and (remote or not agent):
         raise WaggleError(
@@ -182,14 +192,9 @@ def init(
     if agent_plan and remove:
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
-    public_key = (
-        None
-        if context.in_race
-        else operator_key.ensure_public_key(context.environ, context.runtime.entropy(32))
-    )
-    owner, created = initialize_store(
-        repository, context.runtime, (public_key,) if public_key else ()
-    )
+    from waggle.commands.test_detection import propose_test_settings  # slow to import
+
+    owner, created, public_key = _create_store(context)
     return Initialised(
         replica=owner.replica,
         created=created,
@@ -198,7 +203,19 @@ def init(
         remotes=_add_remotes(context, remote),
         files=agent_plan.apply() if agent_plan else [],
         notes=agent_plan.notes if agent_plan else (),
+        proposal=propose_test_settings(context),
     )
+
+
+def _create_store(context: Context) -> tuple[Identity, bool, str | None]:
+    """Create or complete the store. Return its identity, whether it is new, and the operator."""
+    public_key = (
+        None
+        if context.in_race
+        else operator_key.ensure_public_key(context.environ, context.runtime.entropy(32))
+    )
+    operators = (public_key,) if public_key else ()
+    return *initialize_store(context.repository, context.runtime, operators), public_key
 
 
 def has_store(context: Context) -> bool:
@@ -209,7 +226,7 @@ def has_store(context: Context) -> bool:
 def ensure_store(context: Context) -> None:
     """Run `init` if this repository has no store yet."""
     if not has_store(context):
-        init(context)
+        _create_store(context)
 
 
 def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:

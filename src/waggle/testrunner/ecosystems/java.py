@@ -1,7 +1,7 @@
 """Java and other JVM languages: Maven, Gradle and JUnit.
 
 A command that selects tests with `-Dtest=` runs no canary tests. It runs none on the base either,
-so they are not reported as missing.
+so they are not reported as missing. `maven.sh` makes Maven keep going after a failed test.
 """
 
 from __future__ import annotations
@@ -24,10 +24,17 @@ from waggle.testrunner.ecosystems.manifests import encode_merged
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
+_GRADLE_FILES = ("build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts")
 _GRADLE_REPORTS = ("build/test-results/*/TEST-*.xml",)
 _TEST_FILE = re.compile(
     r"(?P<module>.*?)src/test/java/(?:.*/)?(?:Test\w*|\w*(?:Tests?|TestCase))\.java"
 )
+_MAVEN_SHIM = os.path.join(os.path.dirname(__file__), "maven.sh")
+_MAVEN_WRAPPER = re.compile(r"((?:^|[;&|(])\s*(?:\w+=\S* +)*)([\w./-]*/mvnw)(?!\S)")
+_TEST_NAME = re.compile(r"((?:\w+\.)*\w+)(\$[\w$]+)?\.(\w+)([(\[{].*)?")
+"""A reported test: its class, nested classes, method and parameters."""
+SELECTION_CHARS_MAX = 30_000
+"""A longer selection might not fit on a command line, so all tests run."""
 _PACKAGE = re.compile(r"^package\s+[\w.]+\s*;", re.MULTILINE)
 _JUNIT = (
     (re.compile(r"^import\s+org\.junit\.jupiter\.", re.MULTILINE), "jupiter.api.", "Assertions"),
@@ -129,6 +136,30 @@ def _encode_xml(element: ET.Element) -> bytes:
     return text
 
 
+def _build_maven_selection(reporter_env: ReporterEnv) -> str:
+    """Return the value of `-Dtest` for `only_tests` and the canary tests, or "" to run all tests.
+
+    That option overrides the project's own includes and excludes, so it names only unit test
+    classes. A display name, or a test that Failsafe runs in a later phase, cannot be selected.
+    """
+    classes = {
+        os.path.splitext(os.path.basename(path))[0]
+        for path in reporter_env.files
+        if "src/test/" in path and not re.search(r"/IT[A-Z]\w*\.|IT(?:Case)?\.", path)
+    }
+    patterns = set()
+    for name in reporter_env.only_tests:
+        match = _TEST_NAME.fullmatch(name)
+        if match is None or match[1].rpartition(".")[2] not in classes:
+            return ""
+        # How to name nested and parameterized tests depends on the versions of Surefire and JUnit.
+        patterns.add(f"{match[1]}*" if match[2] or match[4] else f"{match[1]}#{match[3]}")
+    if patterns and reporter_env.passing_canary:
+        patterns.add(f"{reporter_env.canary_container_name}Test")
+    selection = ",".join(sorted(patterns))
+    return selection if len(selection) <= SELECTION_CHARS_MAX else ""
+
+
 class _Java(Ecosystem):
     source_suffixes = (".java", ".kt", ".scala", ".groovy", ".clj")
     test_globs = (
@@ -145,28 +176,31 @@ class _Java(Ecosystem):
     manifest_mergers = ((r"pom\.xml", _merge_pom),)
 
     runners = ("mvnw?", "gradlew?")
-    markers = ("pom.xml", "build.gradle", "build.gradle.kts")
+    markers = ("pom.xml", *_GRADLE_FILES)
 
     def find_test_command(self, project: Project) -> TestCommand | None:
-        has_tests = project.find_existing("src/test") is not None
+        modules = {name.partition("src/test/")[0] for name in project.files if "src/test/" in name}
         if project.find_existing("pom.xml"):
             program = (
                 "./mvnw"
                 if project.find_existing("mvnw") and not project.find_program("mvn")
                 else "mvn"
             )
-            combinable = (
-                has_tests
-                and project.is_program_installed("mvn")
-                and project.find_existing("target") is not None
-            )
+            is_built = project.find_existing(*(f"{module}target" for module in modules))
+            combinable = project.is_program_installed("mvn") and is_built is not None
             return TestCommand(
                 command=f"{program} -o -B test", reason="pom.xml", combinable=combinable
             )
-        build = project.find_existing("build.gradle", "build.gradle.kts") or ""
         program = "./gradlew" if project.find_existing("gradlew") else "gradle"
-        combinable = has_tests and project.find_existing("build") is not None
-        return TestCommand(command=f"{program} --offline test", reason=build, combinable=combinable)
+        return TestCommand(
+            command=f"{program} --offline --continue test",
+            reason=project.find_existing(*_GRADLE_FILES) or "",
+            combinable=project.find_existing(*(f"{module}build" for module in modules)) is not None,
+        )
+
+    def adapt_command_to_keep_reporters(self, command: str) -> str:
+        """Run Maven's wrapper script through the shim, which PATH cannot do."""
+        return _MAVEN_WRAPPER.sub(r'\1${EXAM_MAVEN:+sh "$EXAM_MAVEN"} \2', command)
 
     def find_setup_command(self, project: Project) -> str | None:
         # Maven downloads the test dependencies only in the test phase.
@@ -221,11 +255,9 @@ class _Java(Ecosystem):
     )
 
     def install_reporters(
-        self,
-        reporter_env: ReporterEnv,
-        environ: Mapping[str, str],  # noqa: ARG002 - common signature
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
     ) -> dict[str, str]:
-        """Add a class of canary tests next to one JUnit test in each module."""
+        """Add a class of canary tests next to one JUnit test in each module, and Maven's shim."""
         covered_modules = set()
         for path in sorted(reporter_env.files) if reporter_env.passing_canary else ():
             match = _TEST_FILE.fullmatch(path)
@@ -252,7 +284,13 @@ class _Java(Ecosystem):
                 ),
                 canaries,
             )
-        return {}
+        if not any(os.path.basename(path) == "pom.xml" for path in reporter_env.files):
+            return {}
+        reporter_env.install_wrapper(environ, _MAVEN_SHIM, "mvn")
+        return {
+            "EXAM_MAVEN": reporter_env.copy_to_report_dir(_MAVEN_SHIM, "maven.sh"),
+            "EXAM_MAVEN_TESTS": _build_maven_selection(reporter_env),
+        }
 
     expected_value_finder = make_line_based_finder(
         r"Tests?\.(?:java|kt)$",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from collections.abc import Iterator, Mapping
 from functools import cached_property
@@ -22,6 +23,11 @@ SOURCES_MAX = 200
 _NON_SOURCE_DIRS = frozenset(
     ("node_modules", "site-packages", "target", "build", "dist", "vendor", "third_party", "venv")
 )
+AUXILIARY_DIR = re.compile(
+    r"(?i)(?:^|/)_*(?:tests?|testdata|(?:test[-_]?)?fixtures?|examples?|samples?|demos?|docs?"
+    r"|templates?|playgrounds?|bench(?:es|marks?)?|fuzz|vendored|third-party|external|deps)_*(?:/|$)"
+)
+"""Directories whose packages are data, illustrations or other people's code."""
 
 
 class Project:
@@ -30,6 +36,16 @@ class Project:
     def __init__(self, root: str, environ: Mapping[str, str]) -> None:
         self.root = os.path.abspath(root)
         self.environ = environ
+        self.ancestors: tuple[Project, ...] = ()
+        """The directories through which `enter` reached this one, nearest first."""
+
+    def enter(self, directory: str) -> Project:
+        """Return the project in a subdirectory."""
+        project = self
+        for name in filter(None, directory.split("/")):
+            parent, project = project, Project(project.resolve_path(name), self.environ)
+            project.ancestors = (parent, *parent.ancestors)
+        return project
 
     def resolve_path(self, name: str) -> str:
         return os.path.join(self.root, name)
@@ -70,7 +86,7 @@ class Project:
                 entries = sorted(
                     os.scandir(self.resolve_path(directory)), key=lambda entry: entry.name
                 )
-            except OSError:  # deleted, or not readable
+            except (OSError, ValueError):  # deleted, not readable, or not a path
                 continue
             for entry in entries:
                 name = os.path.join(directory, entry.name)
@@ -95,10 +111,13 @@ class Project:
 
 def _is_source_dir(entry: os.DirEntry[str]) -> bool:
     return not (
-        entry.name.startswith(".")
-        or entry.name in _NON_SOURCE_DIRS
-        or os.path.exists(os.path.join(entry.path, "pyvenv.cfg"))
+        is_skipped_path(entry.name) or os.path.exists(os.path.join(entry.path, "pyvenv.cfg"))
     )
+
+
+def is_skipped_path(directory: str) -> bool:
+    """Return whether `directory` is hidden, or holds installed, vendored or built files."""
+    return any(name.startswith(".") or name in _NON_SOURCE_DIRS for name in directory.split("/"))
 
 
 def get_nested(data: object, *keys: str) -> object:

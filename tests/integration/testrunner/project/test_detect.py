@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.sample_projects import build_environment, run_command, write_project
 
-from waggle.testrunner.detect import adapt_to_setup, find_test_command
+from waggle.testrunner.detect import adapt_to_setup, find_package_tests, find_test_command
+from waggle.testrunner.ecosystems.project_files import Project
 
 CALC = "def double(x):\n    return x + x\n"
 PYTEST_TEST = "from calc import double\n\n\ndef test_double():\n    assert double(2) == 4\n"
@@ -29,7 +30,7 @@ NODE_TEST = (
 CTEST = "cmake --build build && ctest --test-dir build --output-on-failure"
 
 PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
-    # name: files, expected command, expected output
+    # name: files, expected commands, expected output
     "loose files": ({"calc.py": CALC, "test_calc.py": PYTEST_TEST}, "python -m pytest", "1 passed"),
     "source directory": (
         {
@@ -261,7 +262,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "calc.js": "module.exports = x => x + x;\n",
             "test/calc.js": NODE_TEST,
         },
-        "python -m pytest && npm test",
+        "python -m pytest\nnpm test",
         "pass 1",
     ),
     "directories below": (
@@ -274,7 +275,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "web/calc.js": "module.exports = x => x + x;\n",
             "web/test/calc.js": NODE_TEST,
         },
-        "(cd 'back end' && python -m pytest) && (cd web && npm test)",
+        "cd 'back end' && python -m pytest\ncd web && npm test",
         "pass 1",
     ),
 }
@@ -287,11 +288,11 @@ def test_detected_command_runs_the_tests(name: str, tmp_path: Path) -> None:
     if shutil.which(program, path=build_environment()["PATH"]) is None:
         pytest.skip(f"{program} is not installed")
     root = write_project(tmp_path, files)
-    detected = find_test_command(root, build_environment())
-    assert detected is not None
-    assert detected.command == command
-    status, output = run_command(root, detected.command, CARGO_TARGET_DIR=str(tmp_path / "target"))
-    assert status == 0, output
+    detected = [tests.command for tests in find_package_tests(Project(root, build_environment()))]
+    assert detected == command.splitlines()
+    for line in detected:
+        status, output = run_command(root, line, CARGO_TARGET_DIR=str(tmp_path / "target"))
+        assert status == 0, output
     assert expected_output in output
 
 
@@ -312,9 +313,126 @@ def test_second_language_is_skipped_unless_its_own_tests_can_run(
         "test_calc.py": PYTEST_TEST,
         "package.json": json.dumps(package),
     }
-    detected = find_test_command(write_project(tmp_path, files), build_environment())
-    assert detected is not None
-    assert detected.command == "python -m pytest"
+    assert list_commands(tmp_path, files) == ["python -m pytest"]
+
+
+def list_commands(root: Path, files: dict[str, str], setup: str | None = None) -> list[str]:
+    """Return the detected commands, with a `!` before those that are only announced."""
+    project = Project(write_project(root, files), build_environment())
+    packages = find_package_tests(project, setup=setup)
+    return [tests.command if tests.is_run else f"!{tests.command}" for tests in packages]
+
+
+def make_manifest(test: str, **fields: object) -> str:
+    return json.dumps({"scripts": {"test": test}, **fields})
+
+
+def make_go_module(directory: str) -> dict[str, str]:
+    return {f"{directory}go.mod": "module m\n", f"{directory}a_test.go": "package m\n"}
+
+
+PYTHON_ROOT = {"pyproject.toml": "", "test_calc.py": PYTEST_TEST}
+PYTHON_API = {"api/pyproject.toml": "", "api/test_api.py": PYTEST_TEST}
+UNINSTALLED = {
+    "web/package.json": make_manifest("jest", devDependencies={"jest": "*"}),
+    "web/cart.test.js": "",
+}
+MEMBER = {"libs/a/package.json": make_manifest("vitest run")}
+LAYOUTS: dict[str, tuple[dict[str, str], list[str]]] = {
+    "front end below Python": (
+        {**PYTHON_ROOT, "web/package.json": make_manifest("node --test")},
+        ["python -m pytest", "cd web && npm test"],
+    ),
+    "front end that is not installed": (
+        {**PYTHON_ROOT, **UNINSTALLED},
+        ["python -m pytest", "!cd web && npm test"],
+    ),
+    "examples, documentation, fixtures and vendored code": (
+        {
+            **PYTHON_ROOT,
+            **{
+                f"{directory}/package.json": make_manifest("node --test")
+                for directory in ("examples/a", "docs", "tests/fixtures/a", "vendor/a", "_examples")
+            },
+        },
+        ["python -m pytest"],
+    ),
+    "Python package that the root collects": ({**PYTHON_ROOT, **PYTHON_API}, ["python -m pytest"]),
+    "Python package outside testpaths": (
+        {**PYTHON_ROOT, **PYTHON_API, "pytest.ini": "[pytest]\ntestpaths = test_calc.py\n"},
+        ["python -m pytest", "cd api && python -m pytest"],
+    ),
+    "root that only configures a linter": (
+        {"pyproject.toml": "[tool.ruff]\n", **PYTHON_API},
+        ["cd api && python -m pytest"],
+    ),
+    "Go modules": (
+        {**make_go_module(""), **make_go_module("sdk/")},
+        ["go test ./...", "cd sdk && go test ./..."],
+    ),
+    "more Go modules than commands": (
+        {
+            k: v
+            for name in ("", *map("m{:02}/".format, range(12)))
+            for k, v in make_go_module(name).items()
+        },
+        ["go test ./...", *(f"!cd m{number:02} && go test ./..." for number in range(12))],
+    ),
+    "member that the root script runs": (
+        {"package.json": make_manifest("turbo run test", workspaces=["libs/*"]), **MEMBER},
+        ["npm test -- --continue"],
+    ),
+    "member that the root's runner collects": (
+        {"package.json": make_manifest("vitest run", workspaces=["libs/*"]), **MEMBER},
+        ["npm test"],
+    ),
+    "member that the root script leaves out": (
+        {"package.json": make_manifest("mocha", workspaces=["libs/*"]), **MEMBER},
+        ["npm test", "cd libs/a && npm test"],
+    ),
+    "Makefile that runs one of two packages": (
+        {"Makefile": "test:\n\tcd api && pytest\n", **PYTHON_API, **make_go_module("cli/")},
+        ["make test", "cd cli && go test ./..."],
+    ),
+    "Maven modules": (
+        {"pom.xml": "<module>a</module>", "a/pom.xml": "", "a/src/test/ATest.java": ""},
+        ["mvn -o -B test"],
+    ),
+    "pytest that stops at the first failure": (
+        {**PYTHON_ROOT, "pytest.ini": "[pytest]\naddopts = -x\n"},
+        ["python -m pytest --maxfail=0"],
+    ),
+}
+
+
+@pytest.mark.parametrize("name", LAYOUTS)
+def test_each_package_is_tested_once_or_announced(name: str, tmp_path: Path) -> None:
+    files, expected = LAYOUTS[name]
+    assert list_commands(tmp_path, files) == expected
+
+
+def test_package_is_tested_if_the_setup_installs_it(tmp_path: Path) -> None:
+    commands = list_commands(tmp_path, {**PYTHON_ROOT, **UNINSTALLED}, "cd web && npm ci")
+    assert commands == ["python -m pytest", "cd web && npm test"]
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "prefix"),
+    [
+        ("pytest.ini", "[pytest]\nDJANGO_SETTINGS_MODULE = a\n", ""),
+        ("tox.ini", "[pytest]\nDJANGO_SETTINGS_MODULE = a\n", ""),
+        ("setup.cfg", "[tool:pytest]\naddopts = --ds=a\n", ""),
+        ("pytest.toml", "[pytest]\nDJANGO_SETTINGS_MODULE = 'a'\n", ""),
+        ("requirements/dev.txt", "pytest-django\n", "DJANGO_SETTINGS_MODULE=site.settings "),
+        ("pytest.ini", "", "DJANGO_SETTINGS_MODULE=site.settings "),
+    ],
+)
+def test_declared_pytest_is_preferred_to_djangos_runner(
+    file: str, text: str, prefix: str, tmp_path: Path
+) -> None:
+    manage = 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "site.settings")\n'
+    files = {"manage.py": manage, "test_calc.py": PYTEST_TEST, file: text}
+    assert list_commands(tmp_path, files) == [f"{prefix}python -m pytest"]
 
 
 @pytest.mark.parametrize("elsewhere", [{}, {"PATH": "/nowhere"}], ids=["pytest on PATH", "none"])

@@ -19,13 +19,16 @@ from waggle.commands.device.checks.findings import (
     make_ok,
     make_warning,
 )
+from waggle.commands.test_detection import (
+    describe_unrun_checks,
+    find_packages,
+    propose_test_settings,
+)
 from waggle.errors import WaggleError
 from waggle.sandbox import backend, withheld
 from waggle.testrunner import baselines, runner
-from waggle.testrunner.detect import adapt_to_setup, find_nearest_test_command
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.relative_paths import prepend_cd
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.utils.text import format_test_names
 from waggle.workqueue import policy
@@ -93,16 +96,22 @@ def check_sandbox_tests(
         yield _explain_failure(test_env, request, inside, outside)
 
 
+def check_unrun_checks(context: Context, request: TestRequest) -> Diagnoses:
+    """Name the project's checks that the test commands leave out. This runs none of them."""
+    tests = tuple(map(context.make_cwd_command_portable, request.tests))
+    proposal = propose_test_settings(context, tests or None, request.setup)
+    for message, next_step in describe_unrun_checks(proposal):
+        yield make_warning("unrun-checks", message, next_step)
+
+
 def _fill_in_project_commands(context: Context, request: TestRequest, commit: str) -> TestRequest:
     """Return `request` with the commands of .waggle.toml, or else the detected ones."""
     configured = policy.read_policy(context.repository, commit).policy
     setup = context.make_cwd_command_portable(request.setup) if request.setup else configured.setup
     tests = tuple(map(context.make_cwd_command_portable, request.tests)) or configured.tests
-    root = context.repository.work_tree
-    if not tests and root is not None:
-        directory, detected = find_nearest_test_command(root, context.subdirectory, context.environ)
-        if detected is not None:
-            tests = (prepend_cd(directory, adapt_to_setup(setup, detected.command)),)
+    if not tests:
+        packages = find_packages(context, context.subdirectory, setup)
+        tests = tuple(package.command for package in packages if package.is_run)
     return structs.replace(request, tests=tests, setup=setup)
 
 

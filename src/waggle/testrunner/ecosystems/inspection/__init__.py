@@ -11,5 +11,7 @@ source_text         splits source text into blocks and statements
 tools               which files configure which tool
 settings            parses and compares those files
 runners             which test command a test file belongs to
+checks              which test runner, type checker or linter a command line runs
+tasks               the commands behind package scripts, make targets, tox and nox
 makefiles, package_scripts    the targets and scripts that a command can reach
 """

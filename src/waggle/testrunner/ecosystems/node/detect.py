@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from fnmatch import fnmatchcase
 
 from msgspec import structs
 
@@ -26,7 +27,7 @@ _OTHER_ECOSYSTEM_COMMAND = re.compile(
 )
 
 
-def _detect_package_manager(project: Project) -> tuple[str, str]:
+def detect_package_manager(project: Project) -> tuple[str, str]:
     """Return the project's package manager, and its lock file or `package.json`."""
     declared = str(project.read_toml_or_json("package.json").get("packageManager") or "").partition(
         "@"
@@ -39,6 +40,32 @@ def _detect_package_manager(project: Project) -> tuple[str, str]:
     if locks:
         return _MANAGER_BY_LOCK_FILE[locks[0]], locks[0]
     return declared if declared in _MANAGER_BY_LOCK_FILE.values() else "npm", "package.json"
+
+
+def list_workspace_members(project: Project) -> list[str]:
+    """Return the directories of the packages in the workspace that `project` is the root of."""
+    declared = project.read_toml_or_json("package.json").get("workspaces")
+    declared = get_nested(declared, "packages") or declared
+    listed = re.search(r"(?ms)^packages:(.*?)(?:^\w|\Z)", project.read_text("pnpm-workspace.yaml"))
+    globs = list(map(str, declared)) if isinstance(declared, list) else []
+    globs += re.findall(r"(?<![^\s'\"\[,])[!\w*.@][^\s'\",\]]*", listed[1]) if listed else []
+    manifests = (name for name in project.files if name.endswith("/package.json")) if globs else ()
+    return [
+        directory
+        for directory in map(os.path.dirname, manifests)
+        if any(fnmatchcase(directory, os.path.normpath(glob)) for glob in globs)
+        and not any(fnmatchcase(f"!{directory}", glob) for glob in globs if glob.startswith("!"))
+    ]
+
+
+def _find_workspace_root(project: Project) -> Project:
+    """Return the directory that holds the lock file and the installed packages of `project`."""
+    roots = (
+        ancestor
+        for ancestor in project.ancestors
+        if os.path.relpath(project.root, ancestor.root) in list_workspace_members(ancestor)
+    )
+    return next(roots, project)
 
 
 def _uses_modern_yarn(project: Project) -> bool:
@@ -62,18 +89,20 @@ def _read_test_script(project: Project) -> str:
 
 def find_test_command(project: Project) -> TestCommand | None:
     """Return the test command for a directory that has a package.json."""
-    manager, _ = _detect_package_manager(project)
+    root = _find_workspace_root(project)
+    manager, _ = detect_package_manager(root)
     script = _read_test_script(project)
     if not project.find_program(manager) and not re.search(rf"\b{manager}\b", script):
         manager = "npm"  # npm can run scripts that do not call another manager
     can_run = project.is_program_installed(manager) and (
-        _has_installed_packages(project) or not _list_dependencies(project)
+        _has_installed_packages(root) or not _list_dependencies(project)
     )
     if script:
         preview = script if len(script) < 60 else f"{script[:57]}..."
         ci_prefix = "CI=true " if re.search(r"react-scripts|craco", script) else ""  # no watch mode
+        command = f"{ci_prefix}{manager} {'run ' * (manager == 'bun')}test"
         return TestCommand(
-            command=f"{ci_prefix}{manager} {'run ' * (manager == 'bun')}test",
+            command=_add_keep_going(command, script),
             reason=f"package.json has the test script `{preview}`",
             combinable=can_run and not _OTHER_ECOSYSTEM_COMMAND.search(script),
         )
@@ -83,26 +112,30 @@ def find_test_command(project: Project) -> TestCommand | None:
     return _find_installed_runner(project) or find_fallback_test_command(project)
 
 
+def _add_keep_going(command: str, script: str) -> str:
+    """Return `command`, changed so that its `script` tests every package even if one fails."""
+    if re.search(r"\bpnpm\b.* (?:-r|-F|--recursive|--filter)\b(?!.*--no-bail)", script):
+        return f"npm_config_bail=false pnpm_config_bail=false {command}"
+    for program, option in (("turbo", "--continue"), ("lerna", "--no-bail")):
+        if re.search(rf"\b{program} (?!.*(?:[;&|]| -- |{option}))", script):
+            return f"{command}{' --' if command.startswith('npm') else ''} {option}"
+    return command
+
+
 def _find_workspace_command(project: Project, manager: str) -> TestCommand | None:
     """Return a command that tests every package of a workspace without a root test script."""
-    if not project.find_existing("pnpm-workspace.yaml") and not project.read_toml_or_json(
-        "package.json"
-    ).get("workspaces"):
-        return None
-    members = [os.path.dirname(name) for name in project.files if name.endswith("/package.json")]
-    tested = [
-        member
-        for member in members
-        if _read_test_script(Project(project.resolve_path(member), project.environ))
-    ]
+    members = list_workspace_members(project)
+    tested = [member for member in members if _read_test_script(project.enter(member))]
     if not tested:
         return None
     commands = {
-        "pnpm": "pnpm -r test",
-        "yarn": f"yarn workspaces {'foreach -A ' * _uses_modern_yarn(project)}run test",
+        "pnpm": "pnpm -r --no-bail test",
+        "yarn": "yarn workspaces foreach -A run test",
         "npm": "npm test --workspaces --if-present",
         "bun": "bun run --filter '*' test",
     }
+    if manager == "yarn" and not _uses_modern_yarn(project):
+        manager = "npm"  # Yarn 1 stops at the first package that fails or has no test script
     return TestCommand(
         command=commands[manager],
         reason=f"a workspace with test scripts in {format_first_path_and_count(tested)}",
@@ -110,7 +143,8 @@ def _find_workspace_command(project: Project, manager: str) -> TestCommand | Non
 
 
 def _find_installed_runner(project: Project) -> TestCommand | None:
-    for name, command in _RUNNERS.items():
+    declared = _list_dependencies(project)  # the others are only dependencies of dependencies
+    for name, command in sorted(_RUNNERS.items(), key=lambda item: item[0] not in declared):
         program = os.path.join("node_modules", ".bin", name)
         if project.find_existing(program):
             return TestCommand(
@@ -139,7 +173,8 @@ def find_fallback_test_command(project: Project) -> TestCommand | None:
 
 def build_install_command(project: Project) -> str:
     """Return the command that installs the project's packages from its lock file."""
-    manager, lock = _detect_package_manager(project)
+    project = _find_workspace_root(project)
+    manager, lock = detect_package_manager(project)
     if manager == "npm":
         return "npm ci" if lock.startswith(("package-lock", "npm-")) else "npm install"
     program = manager if project.is_program_installed(manager) else f"npx -y {manager}"

@@ -14,7 +14,7 @@ from waggle.utils.parsing import (
 )
 
 _INSTALL_HOOKS = ("preinstall", "install", "postinstall", "prepublish", "prepare")
-_MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
+MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
 _VARIABLE_DEPTH_MAX = 5
 _EXPANDED_CHARS_MAX = 1_000_000
 _Read = Callable[[str], str]
@@ -25,11 +25,11 @@ def expand_task_runner_command(
 ) -> str | None:
     """Return the shell commands behind a task runner's command, or None if they are unknown."""
     if argv[0] == "make":
-        names = (posixpath.join(directory, name) for name in _MAKEFILES)
+        names = (posixpath.join(directory, name) for name in MAKEFILES)
         makefile = next((path for path in names if path in paths), None)
         return _expand_make(argv[1:], makefile, paths, read) if makefile else None
     match = re.fullmatch(r"(?:npm|pnpm|yarn|bun)(?: run(?:-script)?)? ([\w:.-]+)", " ".join(argv))
-    scripts = _read_scripts(read(posixpath.join(directory, "package.json"))) if match else {}
+    scripts = read_scripts(read(posixpath.join(directory, "package.json"))) if match else {}
     if match is None or match[1] not in scripts:
         return None
     return "\n".join(scripts.get(prefix + match[1], "") for prefix in ("pre", "", "post"))
@@ -46,13 +46,13 @@ def list_install_hooks(
     if '"workspaces"' in read(manifests[0]) or f"{prefix}pnpm-workspace.yaml" in paths:
         manifests += [p for p in paths if p.startswith(prefix) and p.endswith("/package.json")]
     for manifest in manifests:
-        scripts = _read_scripts(read(manifest))
+        scripts = read_scripts(read(manifest))
         for hook in _INSTALL_HOOKS:
             if hook in scripts:
                 yield posixpath.dirname(manifest), scripts[hook]
 
 
-def _read_scripts(manifest: str) -> dict[str, str]:
+def read_scripts(manifest: str) -> dict[str, str]:
     try:
         scripts = get_nested(parse_json(manifest), "scripts")
     except ValueError:  # the package manager will report it
@@ -64,10 +64,10 @@ def _expand_make(
     targets: Sequence[str], makefile: str, paths: Collection[str], read: _Read
 ) -> str | None:
     """Return the recipes of the targets and their prerequisites, if the Makefile is simple."""
-    text = _substitute_variables(read(makefile).replace("\\\n", " "))
+    text = substitute_variables(read(makefile).replace("\\\n", " "))
     if text is None or re.search(r"(?m)^(?:-?include|define)\b|^[^\t#\n]*%[^=\n]*:", text):
         return None
-    rules = _parse_rules(text)
+    rules = parse_rules(text)
     default = [name for name in rules if not name.startswith(".") or "/" in name][:1]
     if not targets and ".DEFAULT_GOAL" in text:
         return None
@@ -88,7 +88,7 @@ def _expand_make(
     return "\n".join(commands)
 
 
-def _parse_rules(text: str) -> dict[str, tuple[list[str], list[str]]]:
+def parse_rules(text: str) -> dict[str, tuple[list[str], list[str]]]:
     """Return the prerequisites and the recipe of each target."""
     rules: dict[str, tuple[list[str], list[str]]] = {}
     current: list[str] = []
@@ -105,7 +105,7 @@ def _parse_rules(text: str) -> dict[str, tuple[list[str], list[str]]]:
     return rules
 
 
-def _substitute_variables(text: str) -> str | None:
+def substitute_variables(text: str) -> str | None:
     assignment = r"(?m)^(?:export +)?(\w+) *[:?+]*= *([^#\n]*)"
     values = {"MAKE": "make", "CURDIR": "."}
     for name, value in re.findall(assignment, text):

@@ -14,13 +14,26 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
-from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
+from waggle.testrunner.ecosystems.project_files import (
+    AUXILIARY_DIR,
+    SOURCES_MAX,
+    Project,
+    get_nested,
+    list_parent_dirs,
+)
 from waggle.utils.process import run_process
 
 PROBE_TIMEOUT_S = 20.0
 _PYTHON_TEST = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*_test|tests)\.py$")
 _DJANGO = "DJANGO_SETTINGS_MODULE"
-_PYTEST_HAS_DJANGO = re.compile(rf"(?ms)^\[(?:tool[:.])?pytest(?:(?!^\[).)*{_DJANGO}")
+_PYTEST_FILES = ("pytest.toml", ".pytest.toml", "pytest.ini", ".pytest.ini")
+_PYTEST_SECTION = re.compile(r"(?ms)^[ \t]*\[(?:tool[:.])?pytest\b.*?(?=^\[|\Z)")
+_DEPENDENCY_FILE = re.compile(
+    r"pyproject\.toml|setup\.(?:py|cfg)|tox\.ini|Pipfile|[\w-]*requirements[\w/-]*\.(?:txt|in)"
+)
+_VENVS = (".venv", "venv", "env")
+_PACKAGE_MARKERS = ("pyproject.toml", "setup.py", "requirements.txt", ".venv", *_PYTEST_FILES)
+_DJANGO_IN_PYTEST = re.compile(rf"{_DJANGO}|--ds\b|settings\.configure\(")
 _RUNS_DJANGO = re.compile(r"\bdjango(?:-admin)?\W+test\b")
 _DJANGO_SETTINGS_OPTION = re.compile(rf"(?:--settings|{_DJANGO})[\"', :=]+([\w.]+)")
 _MANAGED_VENV_GLOBS = (
@@ -54,42 +67,100 @@ SCRIPTS_MAX = 5
 
 def find_test_command(project: Project) -> TestCommand | None:
     """Return the test command, or None if the project has no Python tests."""
+    settings = _read_pytest_settings(project)
     tests = [name for name in project.files if _PYTHON_TEST.search(name)]
-    if not tests:
+    if not tests and "python_files" in settings:
+        tests = [name for name in project.files if name.endswith(".py")]
+    has_own_setup = settings or project.find_existing(*_VENVS, "manage.py")
+    if not tests or (not has_own_setup and _are_all_in_subprojects(project, tests)):
         return None
-    settings = " ".join(
-        map(project.read_text, ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg"))
-    )
     pythons = _list_interpreters(project)
-    if not _PYTEST_HAS_DJANGO.search(settings) and (
-        django_command := _find_django_command(project, pythons[0], tests)
-    ):
-        return django_command
     texts = list(map(project.read_text, tests[:SOURCES_MAX]))
-    if not any(map(_TEST_CASE.search, texts)):
+    django_command = _find_django_command(project, pythons[0], tests)
+    if django_command and not _tests_django_with_pytest(project, settings, texts):
+        return django_command
+    if not settings and not any(map(_TEST_CASE.search, texts)):
         return _build_script_test_command(pythons[0], tests)
     packages = _list_src_packages(project)
-    needs_pytest = re.search(r"\[(?:tool:|tool\.)?pytest", settings) or any(
-        map(_NEEDS_PYTEST, texts)
-    )
+    needs_pytest = settings or django_command or any(map(_NEEDS_PYTEST, texts))
     # Without pytest, use the first interpreter: it has the tests' imports, and unittest.
     eligible = pythons if needs_pytest else pythons[:1]
     probed = (
         (python, _locate_modules(project, python, ("pytest", *packages))) for python in eligible
     )
     python, installed = next((entry for entry in probed if "pytest" in entry[1]), (pythons[0], {}))
-    runner = "pytest"
-    if not installed:
+    stops_early = re.search(r"""[\s"'=](?:-[qvs]*x[qvs]*|--exitfirst|--maxfail)\b""", settings)
+    runner = "pytest --maxfail=0" if stops_early else "pytest"
+    has_pytest = bool(installed)
+    if not has_pytest:
         if not needs_pytest:
             runner = f"unittest{_build_discovery_options(project, tests)}"
         elif managed := _find_env_manager_test_command(project):
             return managed
         installed = _locate_modules(project, python, packages)
     location = f" in {os.path.dirname(os.path.dirname(python))}" if os.sep in python else ""
+    prefix = _build_pythonpath_prefix(project, installed, packages)
+    module = re.search(rf"""{_DJANGO}["'],\s*["']([\w.]+)""", project.read_text("manage.py"))
+    if module and not _DJANGO_IN_PYTEST.search(settings + project.read_text("conftest.py")):
+        prefix += f"{_DJANGO}={module[1]} "
     return TestCommand(
-        command=f"{_build_pythonpath_prefix(project, installed, packages)}{python} -m {runner}",
+        command=f"{prefix}{python} -m {runner}",
         reason=f"{format_first_path_and_count(tests)}, using {runner.partition(' ')[0]}{location}",
+        combinable=has_pytest or not needs_pytest,
     )
+
+
+def _read_pytest_settings(project: Project) -> str:
+    """Return the text that configures pytest, or "" if the project does not declare it."""
+    if name := project.find_existing(*_PYTEST_FILES):  # even an empty one counts
+        return f"# {name}\n{project.read_text(name)}"
+    texts = map(project.read_text, ("pyproject.toml", "tox.ini", "setup.cfg"))
+    return "\n".join(section for text in texts for section in _PYTEST_SECTION.findall(text))
+
+
+def _tests_django_with_pytest(project: Project, settings: str, test_texts: list[str]) -> bool:
+    """Return whether a Django project declares pytest. Django's runner skips test functions."""
+    dependencies = (name for name in project.files if _DEPENDENCY_FILE.fullmatch(name))
+    return bool(
+        _DJANGO_IN_PYTEST.search(settings + project.read_text("conftest.py"))
+        or any(re.search("pytest[-_]django", project.read_text(name)) for name in dependencies)
+        or (settings and any(map(_NEEDS_PYTEST, test_texts)))
+    )
+
+
+def _are_all_in_subprojects(project: Project, tests: list[str]) -> bool:
+    """Return whether all `tests` belong to projects further down, which are detected separately."""
+    subprojects = {
+        directory
+        for directory in set().union(*map(list_parent_dirs, tests))
+        if not AUXILIARY_DIR.search(directory)
+        and project.enter(directory).find_existing(*_PACKAGE_MARKERS)
+        and not project.find_existing(f"{directory}/__init__.py")
+    }
+    return all(subprojects & list_parent_dirs(name) for name in tests)
+
+
+def collects_directory(project: Project, directory: str, *, with_pytest: bool) -> bool:
+    """Return whether pytest, or else unittest, runs the tests in a subdirectory of `project`."""
+    inner = project.enter(directory)
+    if inner.find_existing("__init__.py"):
+        return True
+    paths = re.search(r"(?ms)^testpaths *=(.*?)(?:^\w|\Z)", _read_pytest_settings(project))
+    roots = re.findall(r"[\w./*-]+", paths[1]) if paths else ["."]
+    is_named = any(
+        root.split("/")[0] in {".", "*", directory.split("/", maxsplit=1)[0]} for root in roots
+    )
+    return with_pytest and is_named and not inner.find_existing(*_VENVS)
+
+
+def find_venv_program(project: Project, program: str) -> str | None:
+    """Return the path of `program` in the virtual environment of `project` or of an ancestor."""
+    paths = (f"{directory}/bin/{program}" for directory in _list_usual_venvs(project))
+    return project.find_existing(*paths) if program else None
+
+
+def _list_usual_venvs(project: Project) -> list[str]:
+    return [f"{'../' * up}{name}" for up in range(len(project.ancestors) + 1) for name in _VENVS]
 
 
 def _find_django_command(project: Project, python: str, tests: list[str]) -> TestCommand | None:
@@ -130,7 +201,7 @@ def _build_script_test_command(python: str, tests: list[str]) -> TestCommand:
 
 def _list_interpreters(project: Project) -> list[str]:
     """Return the interpreters to try, the project's own virtual environments first."""
-    directories = [".venv", "venv", "env"]
+    directories = _list_usual_venvs(project)
     for tool_dir in (".tox", ".nox"):
         if os.path.isdir(project.resolve_path(tool_dir)):
             directories += [

@@ -1,0 +1,20 @@
+"""The test settings that `init` proposes. This is cheap to import, unlike `test_detection`."""
+
+from __future__ import annotations
+
+from waggle.utils.model import Model
+
+EDIT_HINT = "put this at the top of .waggle.toml, in place of any such setting, and commit it"
+
+
+class ProposedTests(Model, frozen=True, kw_only=True):
+    """The settings with which waggle would run the project's own checks."""
+
+    tests: tuple[str, ...]
+    setup: str | None = None
+    toml: str = ""
+    """The lines for .waggle.toml; empty if the current settings need no change."""
+    added: tuple[str, ...] = ()
+    """The checks that run only with those lines, each with its source."""
+    untranslated: tuple[str, ...] = ()
+    """The checks that would still not run, each with its source and the reason."""

@@ -1,0 +1,32 @@
+#!/bin/sh
+# A PATH shim for mvn. Under another name, it runs the wrapper that its first argument names.
+#
+# After a failed test, Maven skips the modules that depend on that module, even with --fail-at-end.
+# This makes it ignore failed tests instead, and then restores the exit status.
+PATH=${PATH##*"${EXAM_MAVEN%/*}/bin":} # Maven commands that a test starts are not part of the run
+case $0 in
+    */mvn) maven=mvn ;;
+    *) maven=$1 && shift ;;
+esac
+case " $* " in
+    # The command decides itself, prints nothing, or must not continue after a failure.
+    *maven.test.failure.ignore* | *" -l "* | *" --log-file"* | *deploy* | *release:*)
+        exec "$maven" "$@" ;;
+esac
+case " $* " in
+    *" -Dtest="*) ;;
+    # Old and new versions of Surefire have different options for modules without a match.
+    *) [ -z "$EXAM_MAVEN_TESTS" ] || set -- "$@" "-Dtest=$EXAM_MAVEN_TESTS" \
+        -Dsurefire.failIfNoSpecifiedTests=false -DfailIfNoTests=false ;;
+esac
+
+log=$EXAM_MAVEN.$$
+{ "$maven" -Dmaven.test.failure.ignore=true "$@"; echo $? >"$log.status"; } | tee "$log"
+read -r status <"$log.status" || status=1
+failure='There (are test failures|was a timeout)|for the individual test results'
+if [ "$status" = 0 ] && LC_ALL=C grep -aqE "$failure" "$log"; then
+    echo "waggle: tests failed; Maven was told to continue so that it tests the other modules too"
+    status=1
+fi
+rm -f "$log" "$log.status"
+exit "$status"
