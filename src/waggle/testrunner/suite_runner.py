@@ -131,7 +131,11 @@ class SuiteRunner:
         async with self._get_lock(commit):
             if not logs and (cached := self.find_cached_result(commit)):
                 return cached
-            test_env = await self._prepare_environment(commit)
+            test_env = await (
+                self._prepare_environment(commit)
+                if self._hidden_dirs
+                else self.environments.prepare_baseline(commit)
+            )
             plan = replace(self._build_test_plan(commit), reporting_modes={})
             directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
             test_runs = await baselines.run_baseline(
