@@ -39,7 +39,7 @@ class TestCommand(Struct, frozen=True, kw_only=True):
     reason: str
     """A short explanation of why this command was chosen."""
     combinable: bool = True
-    """Whether it can be joined with other commands: it can run here and does not call them."""
+    """Whether it can run beside other commands: it can run here and does not call them."""
 
 
 class Blocker(Struct, frozen=True, kw_only=True):
@@ -290,6 +290,8 @@ class Ecosystem:
     """What its compilers print if they reject the canaries; may use {passes} and {container}."""
     report_globs: tuple[tuple[str, tuple[str, ...]], ...] = ()
     """Globs of the reports that its tools always write, relative to each marker file."""
+    test_variables: tuple[tuple[str, str], ...] = ()
+    """The variables that every test run gets, for example to stop a tool from replaying results."""
     wrapped_canary_name: str = ""
     """In such a report, the name of the canary test that passes if its inner assertion failed."""
     summaries: tuple[RunnerSummary, ...] = ()

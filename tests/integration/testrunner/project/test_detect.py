@@ -145,7 +145,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "Cargo.toml": '[package]\nname = "calc"\nversion = "0.1.0"\n',
             "src/lib.rs": "#[test] fn two() { assert_eq!(1 + 1, 2); }\n",
         },
-        "cargo test --offline",
+        "cargo test --offline --no-fail-fast",
         "1 passed",
     ),
     "cargo workspace": (
@@ -156,7 +156,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "in/Cargo.toml": '[package]\nname = "inner"\nversion = "0.1.0"\n',
             "in/src/lib.rs": "#[test] fn two() { assert_eq!(1 + 1, 2); }\n",
         },
-        "cargo test --offline --workspace",
+        "cargo test --offline --no-fail-fast --workspace",
         "1 passed",
     ),
     "go": (

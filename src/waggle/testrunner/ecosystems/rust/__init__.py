@@ -55,7 +55,7 @@ class _Rust(Ecosystem):
         manifest = project.read_text("Cargo.toml")
         is_workspace = "workspace" in project.read_toml_or_json("Cargo.toml")
         return TestCommand(
-            command=f"cargo test --offline{' --workspace' * is_workspace}",
+            command=f"cargo test --offline --no-fail-fast{' --workspace' * is_workspace}",
             reason=f"Cargo.toml{', a workspace' * is_workspace}",
             # A Python extension module cannot be linked into a test binary.
             combinable=project.is_program_installed("cargo")
