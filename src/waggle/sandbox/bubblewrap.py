@@ -48,6 +48,8 @@ from waggle.worktree.run_dirs import Worktree
 
 SANDBOX_RUNTIME_DIR = "/run/waggle"
 """The directory in a sandbox that holds waggle's own files."""
+_RUN_TMP_DIR = f"{SANDBOX_RUNTIME_DIR}/tmp"
+"""Where the run's temporary directory is visible even if the user's /tmp is mounted over /tmp."""
 _HANDOVER_SOCKET = f"{SANDBOX_RUNTIME_DIR}/proxy"
 _BWRAP_BASE_ARGS = (
     "bwrap", "--die-with-parent", "--new-session", "--unshare-pid", "--unshare-ipc",
@@ -190,7 +192,7 @@ class BubblewrapSandbox(Sandbox):
         return self.home
 
     def to_sandbox_path(self, tree: Worktree, path: str) -> str:
-        for host_dir, sandbox_dir in ((tree.tree, self.repo_root), (tree.tmp, "/tmp")):  # noqa: S108
+        for host_dir, sandbox_dir in ((tree.tree, self.repo_root), (tree.tmp, _RUN_TMP_DIR)):
             if f"{path}/".startswith(f"{host_dir}/"):
                 return os.path.normpath(os.path.join(sandbox_dir, os.path.relpath(path, host_dir)))
         raise ValueError(path)
@@ -279,6 +281,7 @@ class BubblewrapSandbox(Sandbox):
         table.add_symlink_chain(self.logical_home)
         table.add_mount("/tmp", _build_private_mount(tree.tmp))  # noqa: S108
         table.add_mount("/var/tmp", _build_private_mount(tree.tmp))  # noqa: S108
+        table.add_mount(_RUN_TMP_DIR, _build_private_mount(tree.tmp))
         table.add_mount(self.home, _build_private_mount(tree.home))
         if prepared is not None and self.supports_overlays:
             home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
