@@ -64,6 +64,10 @@ class Verdict(Model, frozen=True, kw_only=True):
     """What the test runs could not show, such as a changed file that no test loaded."""
     shares_target_failure: bool = False
     """Whether it failed only on what the target fails too, so that a retry would not help."""
+    proves_only_build: bool = False
+    """Whether `proving_tests` do not build without the change, as opposed to failing."""
+    is_untested: bool = False
+    """Whether it needs review because tests did not run on it, or did not see its change."""
 
     @property
     def is_accepted(self) -> bool:
@@ -91,10 +95,15 @@ def format_verdict(verdict: Verdict) -> str:
     return f"{label}: {verdict.reason}" if verdict.reason else label
 
 
+def format_proof_label(verdict: Verdict) -> str:
+    """Return what introduces the `proving_tests` of `verdict`."""
+    return "does not build without it" if verdict.proves_only_build else "proven by"
+
+
 def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
     """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names."""
     groups = (
-        ("proven by", verdict.proving_tests),
+        (format_proof_label(verdict), verdict.proving_tests),
         ("changed expectations", verdict.changed_expectations),
         ("failing tests", verdict.failing_tests),
         ("already failing", verdict.already_failing),

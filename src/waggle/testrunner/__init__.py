@@ -2,6 +2,9 @@
 
 ecosystems/          everything specific to a language or tool; other modules query each one
 detect               finds a project's test command
+check_trace          follows a command to the tests and linters that it runs
+ci_workflows         reads the jobs of CI workflows
+proposal             proposes the checks that the test commands leave out
 environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
 settings             the commands, limits and excuses that decide how a tree is tested

@@ -120,6 +120,8 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _judge_candidate_test_run,
         _fail_if_rejected,
         _check_fooled_tests,
+        _flag_unseen_change,
+        _flag_missing_check,
         _judge_old_harness_run,
         _check_silenced_failures,
         _check_weakened_tests,
@@ -128,8 +130,6 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _flag_edits_of_tests_that_did_not_run,
         _flag_disarmed_target_tests,
         _flag_outdated_dependencies,
-        _flag_unseen_change,
-        _flag_missing_check,
         _judge_whether_tests_prove_change,
         _flag_repeated_unfinished_work,
     )
@@ -181,7 +181,7 @@ def _judge_setup(evidence: Evidence) -> Verdict | None:
     _, own = _get_run(evidence, "base"), _get_run(evidence, "own")
     if own.setup_advice:  # a candidate can print anything, so this must not stop the worker
         cause = own.setup_error.partition(":\n")[0]
-        return _make_needs_review_verdict(f"was not tested: {cause}. {own.setup_advice}")
+        return _make_untested_verdict(f"was not tested: {cause}. {own.setup_advice}")
     return _make_verdict("failed", own.setup_error) if own.setup_error else None
 
 
@@ -199,7 +199,7 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
         )
         reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
         if evidence.missing_setup and evidence.lacks_installer:
-            return _make_needs_review_verdict(f"could not be tested here: {reason}")
+            return _make_untested_verdict(f"could not be tested here: {reason}")
         is_shared = not evidence.required_commands and failures <= base.failing
         return replace(
             _make_verdict("failed", f"{reason}, as without the change" if is_shared else reason),
@@ -349,17 +349,21 @@ def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
         return None
     if evidence.unseen_change is None:
         raise _RunNeededError(RunRequest("reads"))
-    return _make_needs_review_verdict(evidence.unseen_change) if evidence.unseen_change else None
+    return _make_untested_verdict(evidence.unseen_change) if evidence.unseen_change else None
 
 
 def _flag_missing_check(evidence: Evidence) -> Verdict | None:
-    return _make_needs_review_verdict(evidence.missing_check) if evidence.missing_check else None
+    return _make_untested_verdict(evidence.missing_check) if evidence.missing_check else None
 
 
 def _flag_repeated_unfinished_work(evidence: Evidence) -> Verdict | None:
     if evidence.repeats_unfinished:
         return _make_needs_review_verdict("is the unfinished work of an earlier attempt, unchanged")
     return None
+
+
+def _make_untested_verdict(reason: str) -> Verdict:
+    return replace(_make_verdict("needs_review", reason), is_untested=True)
 
 
 def _make_needs_review_verdict(reason: str, tests: Iterable[str] = ()) -> Verdict:
@@ -388,7 +392,8 @@ def _judge_whether_tests_prove_change(evidence: Evidence) -> Verdict | None:
     else:
         verb = "does" if len(proving) == 1 else "do"
         reason = f"{_format_names(proving)} {verb} not build without this change"
-    return replace(_make_verdict("verified", reason), proving_tests=_limit_names(proving))
+    verdict = _make_verdict("verified", reason)
+    return replace(verdict, proving_tests=_limit_names(proving), proves_only_build=not executed)
 
 
 def _list_tests_that_fail_in_probe(

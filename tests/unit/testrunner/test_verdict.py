@@ -288,7 +288,7 @@ def test_a_failure_that_the_target_shares_is_marked(own: str, *, is_shared: bool
     ],
 )
 def test_a_fix_that_lacks_evidence_needs_review(evidence: Evidence) -> None:
-    assert run_gate(evidence, base="-a", own="+a")[0].awaits_review
+    assert run_gate(evidence, base="-a", own="+a")[0].is_untested
 
 
 def test_unfinished_work_that_could_lead_a_race_is_checked_for_fooled_tests() -> None:

@@ -118,7 +118,10 @@ def combine(
         candidate=written.id,
         task=task.id,
         of=(candidate_a.id, candidate_b.id),
-        passed=bool(test_runs) and not failing and verdict.kind != "failed",
+        passed=bool(test_runs)
+        and not failing
+        and verdict.kind != "failed"
+        and not verdict.is_untested,
         failing=failing,
         verdict=verdict,
     )

@@ -24,6 +24,7 @@ from waggle.commands.results.output import (
 from waggle.commands.results.question import QuestionShape, format_questions
 from waggle.commands.verdict_text import format_evidence, format_label, format_reason
 from waggle.ranking.outcome import Status
+from waggle.ranking.verdicts import REASON_CHARS_MAX, format_proof_label
 from waggle.state.runs import RunStatus
 from waggle.testrunner.cross_tests import BroughtTest
 from waggle.utils.model import Model
@@ -142,11 +143,14 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
         if failed and failed.failing:
             yield from _format_failing_tests(candidate, failed.failing)
         elif evidence := _summarize_evidence(candidate, is_leader=place.rank == 1):
-            yield sanitize_line(f"     {evidence}", COLUMNS)
+            is_untested = candidate.verdict and candidate.verdict.is_untested
+            yield sanitize_line(f"     {evidence}", REASON_CHARS_MAX if is_untested else COLUMNS)
         yield from (f"     {line}" for line in format_reverted_files(candidate))
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
         yield from (f"     warning: {sanitize_line(flag)}" for flag in candidate.flags[:2])
         if place.rank == 1:
+            caveats = candidate.verdict.caveats if candidate.verdict else ()
+            yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
             yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
     if len(choice.places) > MAX_RANKS_SHOWN:
         yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
@@ -184,8 +188,8 @@ def _summarize_evidence(candidate: CandidateShape, *, is_leader: bool) -> str:
     if verdict is None or (verdict.is_accepted and not is_leader):
         return ""
     if verdict.kind == "verified" and verdict.proving_tests and not verdict.added_packages:
-        return f"proven by: {format_test_names(verdict.proving_tests, 1, 50)}"
-    reason = format_reason(verdict)
+        return f"{format_proof_label(verdict)}: {format_test_names(verdict.proving_tests, 1, 50)}"
+    reason, verdict = format_reason(verdict), msgspec.structs.replace(verdict, caveats=())
     evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
     return "; ".join(filter(None, evidence))
 

@@ -104,6 +104,7 @@ def _conclude_race(
         passed=winner is not None
         and bool(winner.checks.passed)
         and not winner.checks.failed
+        and not (winner.verdict and winner.verdict.is_untested)
         and not unfinished
         and (bool(winner.checks.tests) or not baselines.is_baseline_empty(context.space, task.id)),
     )
@@ -142,7 +143,9 @@ def _build_run_model(run: Run) -> RunShape:
 def _has_no_failures(result: RaceResult) -> bool:
     """Return whether nothing failed, which also holds for a race without tests."""
     winner = result.winner
-    return winner is not None and not winner.checks["failed"] and not result.unfinished
+    if winner is None or (winner.verdict and winner.verdict.is_untested):
+        return False
+    return not winner.checks["failed"] and not result.unfinished
 
 
 def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:

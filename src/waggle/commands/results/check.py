@@ -70,7 +70,8 @@ def _format_checks(result: Checked) -> Iterator[str]:
 
 
 def _find_exit_status(result: Checked) -> int:
-    was_judged_failed = result.counts and result.verdict and result.verdict.kind == "failed"
+    verdict = result.verdict if result.counts else None
+    was_judged_failed = verdict and (verdict.kind == "failed" or verdict.is_untested)
     return EXIT_FAILED if was_judged_failed or any(check.exit for check in result.checks) else 0
 
 
