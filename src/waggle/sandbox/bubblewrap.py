@@ -48,7 +48,7 @@ from waggle.worktree.run_dirs import Worktree
 
 SANDBOX_RUNTIME_DIR = "/run/waggle"
 """The directory in a sandbox that holds waggle's own files."""
-_RUN_TMP_DIR = f"{SANDBOX_RUNTIME_DIR}/tmp"
+_RUN_TMP_DIR = os.path.join(SANDBOX_RUNTIME_DIR, "tmp")
 """Where the run's temporary directory is visible even if the user's /tmp is mounted over /tmp."""
 _HANDOVER_SOCKET = f"{SANDBOX_RUNTIME_DIR}/proxy"
 _BWRAP_BASE_ARGS = (
@@ -243,6 +243,7 @@ class BubblewrapSandbox(Sandbox):
         for path in exposed_paths:
             self._copy_untracked_file(tree, path)
         env |= _build_path_env(cwd, self.logical_home, environ)
+        env |= host_tools.build_home_variables(self.logical_home, env)
         if network and (self.policy.withholds_caches or not self.supports_overlays):
             env |= host_tools.build_store_variables(self.home, self.environ, self.home)
         if broker_socket is not None:

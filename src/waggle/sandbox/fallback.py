@@ -154,6 +154,7 @@ class CopyingSandbox(Sandbox):
         require_on_path(command[0], env)
         if self.capabilities.has_own_home:
             env.update(HOME=tree.home, TMPDIR=tree.tmp)
+            env |= host_tools.build_home_variables(tree.home, env)
             if network:
                 env |= host_tools.build_store_variables(self.home, self.environ, tree.home)
         start = ProgramStart(argv=tuple(command), cwd=cwd, env=env)

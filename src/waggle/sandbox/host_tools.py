@@ -155,6 +155,13 @@ def build_store_variables(home: str, environ: Mapping[str, str], run_home: str) 
     return dict.fromkeys(names if is_needed else (), os.path.join(run_home, ".pnpm-store"))
 
 
+def build_home_variables(run_home: str, env: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that lead Maven to `run_home`. Java ignores HOME."""
+    if re.search(r"\s", run_home):  # Maven splits its options at spaces
+        return {}
+    return {"MAVEN_OPTS": f"-Duser.home={run_home} {env.get('MAVEN_OPTS', '')}".rstrip()}
+
+
 def get_overlay_name(name: str, location: Location) -> str:
     """Return the name of the overlay for the cache `name` at `location`."""
     return name.replace("/", "-") + location.variable
