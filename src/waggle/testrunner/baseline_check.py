@@ -3,14 +3,30 @@
 from __future__ import annotations
 
 import asyncio
+import glob
+import os
 from collections.abc import Callable
 
+import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.testrunner import runner
+from waggle.testrunner import machine_failures, runner, visibility
+from waggle.testrunner.check_trace import explain_early_stop
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.environment_errors import UnexplainedFailure
+from waggle.testrunner.protections import list_missing_protections
+from waggle.testrunner.runner import TestRun
+from waggle.testrunner.suite_run import SuiteRun, build_suite_run, find_excusable_failures
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_count, format_test_names
+
+NAMES_MAX = 3
+"""The most tests that a warning names."""
+KNOWN_FAILURES_MAX = 20
+"""With more names than this, the suggested `known_failures` line has a glob for each file."""
 
 
 class CheckedBaseline(Struct, frozen=True, kw_only=True):
@@ -35,21 +51,129 @@ async def check_baseline(
     environments = suite_runner.environments
     tested = await suite_runner.run_baseline(commit, on_command_start)
     warnings = []
+    diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:
-        blocker = runner.find_run_blocker(environments.base_env, test_run)
-        if blocker is None:
-            continue
-        if not blocker.is_fatal:
-            if test_run.ended.exit or not excuses_failures:
-                warnings.append(f"{blocker.message}. {blocker.next_step}")
-            continue
-        suite_runner.forget_result(commit)
-        if excuses_failures and await asyncio.to_thread(environments.force_locked_installs, commit):
-            return await check_baseline(suite_runner, commit, excuses_failures=True)
-        raise WaggleError(
-            "environment",
-            f"the tests cannot run here, so no agent was started: {blocker.message}\n"
-            f"{read_last_lines(test_run.log)}",
-            blocker.next_step,
+        blocker = await diagnose(suite_runner, commit, tested, test_run)
+        if blocker and blocker.is_fatal and excuses_failures:
+            if await asyncio.to_thread(environments.force_locked_installs, commit):
+                suite_runner.forget_result(commit)
+                return await check_baseline(suite_runner, commit, excuses_failures=True)
+            if isinstance(blocker, UnexplainedFailure):  # a task may be the fix
+                blocker = msgspec.structs.replace(blocker, is_fatal=False)
+        if blocker and blocker.is_fatal:
+            suite_runner.forget_result(commit)
+            override = (
+                _suggest_known_failures(suite_runner, tested.suite) if excuses_failures else ""
+            )
+            raise WaggleError(
+                "environment",
+                f"the tests cannot run here, so no agent was started: {blocker.message}\n"
+                f"{read_last_lines(test_run.log)}",
+                f"{blocker.next_step}{override}",
+            )
+        if blocker:
+            warnings.append(f"{blocker.message}. {blocker.next_step}")
+        warnings.append(machine_failures.describe_skipped_tests(test_run))
+    if not suite_runner.settings.allows_placeholder_tests:
+        await _require_tests_of_checkout(
+            suite_runner, commit, tested, excuses_failures=excuses_failures
         )
-    return CheckedBaseline(tested=tested, warnings=tuple(warnings))
+    warnings += await visibility.list_visibility_warnings(suite_runner, commit, tested.suite)
+    for command, result in tested.suite.commands.items():
+        warnings += list_missing_protections(command, result.reporting_mode, result.results)
+    if excuses_failures:
+        warnings += _list_excuse_warnings(suite_runner, tested.suite)
+    return CheckedBaseline(tested=tested, warnings=tuple(filter(None, warnings)))
+
+
+async def _diagnose_for_queue(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
+) -> Blocker | None:
+    """Return the problem of `test_run`. Whatever the machine causes is fatal, unless listed."""
+    blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
+    failing = _get_command_suite(tested.suite, test_run.command).failing
+    if not failing:
+        return blocker if blocker and blocker.is_fatal else None
+    names = [name for name in failing if not suite_runner.settings.excuses.is_listed(name)]
+    if not names:
+        return None
+    if blocker and test_run.ended.timed_out:
+        return msgspec.structs.replace(blocker, is_fatal=True)
+    if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure):
+        return blocker
+    sign = await machine_failures.find_machine_failure(
+        suite_runner, commit, tested, test_run, names
+    )
+    return sign or blocker
+
+
+async def _diagnose_for_race(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
+) -> Blocker | None:
+    """Return the problem of `test_run`. A race excuses nothing, so a mere sign is a warning."""
+    blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
+    names = _get_command_suite(tested.suite, test_run.command).failing
+    if blocker or not names:
+        return blocker
+    sign = await machine_failures.find_machine_failure(
+        suite_runner, commit, tested, test_run, names
+    )
+    return sign and msgspec.structs.replace(sign, is_fatal=False)
+
+
+def _get_command_suite(suite: SuiteRun, command: str) -> SuiteRun:
+    return build_suite_run({command: suite.commands[command]})
+
+
+async def _require_tests_of_checkout(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, *, excuses_failures: bool
+) -> None:
+    """Raise `environment` if a command would let every candidate through without looking at it."""
+    empty = {run.command for run in tested.test_runs if runner.parse_run_output(run).found_no_tests}
+    commands = [
+        command
+        for command, result in tested.suite.commands.items()
+        if command not in empty
+        and (not result.exit or (excuses_failures and result.results.tests > result.results.fails))
+    ]
+    if blind := await visibility.find_blind_command(suite_runner, commit, tested.suite, commands):
+        suite_runner.forget_result(commit)
+        message = f"no agent was started, because {blind.message}"
+        raise WaggleError("environment", message, blind.next_step)
+
+
+def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
+    """Return the sentence with the line that lets the queue run despite the failures."""
+    excuses = suite_runner.settings.excuses
+    names = sorted(name for name in baseline.failing if not excuses.is_listed(name))
+    if not names:
+        return ""
+    if len(names) > KNOWN_FAILURES_MAX:
+        names = [
+            f"{glob.escape(name.partition('::')[0])}::*" if "::" in name else name for name in names
+        ]
+    entries = dict.fromkeys([*excuses.known_failures, *names])
+    line = ", ".join(msgspec.json.encode(entry).decode() for entry in entries)
+    return (
+        "\nTo accept changes that these tests cannot check, commit this line to .waggle.toml on "
+        f"the target: known_failures = [{line}]"
+    )
+
+
+def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
+    """Return what the user has to know about the failures that are, or are not, excused."""
+    excused = find_excusable_failures(baseline, suite_runner.settings.excuses)
+    warnings = []
+    if unexcused := sorted(baseline.failing_cases - excused):
+        warnings.append(
+            f"an invited worker excuses only what `known_failures` in .waggle.toml lists, so no "
+            f"candidate is accepted here unless it fixes {format_count(len(unexcused), 'test')}: "
+            f"{format_test_names(unexcused, NAMES_MAX)}"
+        )
+    env = suite_runner.environments.base_env
+    project = Project(env.repository.work_tree or os.devnull, env.environ)
+    return warnings + [
+        explain_early_stop(project, command)
+        for command in baseline.commands
+        if excused & _get_command_suite(baseline, command).failing
+    ]

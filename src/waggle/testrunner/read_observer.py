@@ -35,6 +35,9 @@ class ReadObserver:
         self._provisions = mounts.read_provisions(tree) or mounts.Provisions()
         self._tracked = frozenset(tracked)
         self._tracked_dirs = {parent for path in self._tracked for parent in list_parent_dirs(path)}
+        self._observed_tracked = {
+            path for path in self._tracked if has_source_suffix(path) or is_test_path(path)
+        }
         self._source_stems = {
             os.path.splitext(path)[0] for path in self._tracked if has_source_suffix(path)
         }
@@ -71,21 +74,26 @@ class ReadObserver:
         )
 
     def _iter_files(self) -> Iterator[tuple[str, os.stat_result]]:
-        """Yield the tracked code and the build output in the checkout."""
+        """Yield the tracked code and test data, and the build output, in the checkout."""
         if self._is_observable:
-            for path in self._iter_code(self._tree.tree, ""):
+            for path in self._iter_observed_paths(self._tree.tree, ""):
                 with contextlib.suppress(OSError):  # a test removed it, or its directory's rights
                     yield path, os.lstat(os.path.join(self._tree.tree, path))
 
-    def _iter_code(self, root: str, start: str) -> Iterator[str]:
-        # Other untracked code next to the sources is a local setting, a version or a canary.
-        return (
-            path
-            for path in iter_output_files(root, start, self._tracked, self._tracked_dirs)
-            if os.path.splitext(path)[0] in self._source_stems
-            or path.endswith(COMPILED_SUFFIXES)
-            or self._find_output_root(path) != path
-        )
+    def _iter_observed_paths(self, root: str, start: str) -> Iterator[str]:
+        for path in _iter_own_files(root, start, self._tracked, self._tracked_dirs):
+            # Other untracked code next to the sources is a local setting, a version or a canary.
+            is_output = (
+                path not in self._tracked
+                and _is_code(path)
+                and (
+                    os.path.splitext(path)[0] in self._source_stems
+                    or path.endswith(COMPILED_SUFFIXES)
+                    or self._find_output_root(path) != path
+                )
+            )
+            if is_output or path in self._observed_tracked:
+                yield path
 
     def _list_mounted_output(self) -> set[str]:
         """Return the first files of the developer's build output in each mount."""
@@ -93,13 +101,17 @@ class ReadObserver:
             path
             for mount in self._provisions.mounts
             if self._user_tree and not self._provisions.hides_user_version(mount)
-            for path in itertools.islice(self._iter_code(self._user_tree, mount), MOUNT_FILES_MAX)
+            for path in itertools.islice(
+                self._iter_observed_paths(self._user_tree, mount), MOUNT_FILES_MAX
+            )
         }
 
     def _list_layer_output(self, run: Worktree | None) -> set[str]:
         """Return the first file of the build output that `run` wrote to each mount."""
         layer = mounts.get_overlay_upper_dir(run, "tree") if run else os.devnull
-        paths = (next(self._iter_code(layer, mount), "") for mount in self._provisions.mounts)
+        paths = (
+            next(self._iter_observed_paths(layer, mount), "") for mount in self._provisions.mounts
+        )
         return set(filter(None, paths))
 
     def _find_roots(self, paths: Iterable[str]) -> frozenset[str]:
@@ -119,10 +131,15 @@ class ReadObserver:
         return False
 
 
-def iter_output_files(
-    root: str, start: str, tracked: frozenset[str] = frozenset(), own_dirs: Iterable[str] = ()
+def iter_output_files(root: str, output: str) -> Iterator[str]:
+    """Yield the code in `output`, which `FileReads` names, in the working tree at `root`."""
+    return filter(_is_code, _iter_own_files(root, output, frozenset(), ()))
+
+
+def _iter_own_files(
+    root: str, start: str, tracked: frozenset[str], own_dirs: Iterable[str]
 ) -> Iterator[str]:
-    """Yield the code at or below `start` in the directory `root`, as paths relative to `root`.
+    """Yield the files at or below `start` in the directory `root`, as paths relative to `root`.
 
     Outside `own_dirs`, it omits installed packages, caches, test data and the submodules in
     `tracked`.
@@ -130,7 +147,7 @@ def iter_output_files(
     top, kept = os.path.join(root, start), {"", *own_dirs}
     if start and os.path.realpath(top) != os.path.join(os.path.realpath(root), start):
         return
-    if os.path.isfile(top) and _is_code(start):
+    if os.path.isfile(top):
         yield start
     for parent, subdirs, names in os.walk(top):
         directory = parent[len(root) :].strip("/")
@@ -142,7 +159,7 @@ def iter_output_files(
         ):
             subdirs.clear()
         else:
-            yield from (os.path.join(directory, name) for name in names if _is_code(name))
+            yield from (os.path.join(directory, name) for name in names)
 
 
 def _is_code(path: str) -> bool:

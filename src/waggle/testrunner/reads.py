@@ -35,7 +35,7 @@ class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     tracked: frozenset[str] = frozenset()
-    """The source and test files of the commit that it read."""
+    """The source files, tests and test data of the commit that it read."""
     prebuilt: frozenset[str] = frozenset()
     """The developer's build output that it read, or may have read through a mount.
 

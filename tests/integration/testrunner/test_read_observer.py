@@ -16,7 +16,12 @@ from waggle.testrunner import runner
 from waggle.testrunner.reads import FileReads
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
-PROJECT = {".gitignore": "dist\nnode_modules\nlocal.js\n", "a.js": "a\n", "b.js": "b\n"}
+PROJECT = {
+    ".gitignore": "dist\nnode_modules\nlocal.js\n",
+    "a.js": "a",
+    "b.js": "b",
+    "tests/a.csv": "1",
+}
 IGNORED = ("dist/a.js", "node_modules/left/index.js", "local.js")
 
 
@@ -53,7 +58,7 @@ def test_each_command_has_its_own_reads(host: Host, choice: backend.SandboxChoic
     before = (host.repo_root / "dist/a.js").stat().st_mtime_ns
     test_runs = run_tests(
         host,
-        f"cat a.js {' '.join(IGNORED)}",
+        f"cat a.js tests/a.csv {' '.join(IGNORED)}",
         'test "$CI" = true && test -n "$WAGGLE_RUN_ID"',
         "cp b.js dist/a.js",
         "cat dist/a.js",
@@ -61,7 +66,7 @@ def test_each_command_has_its_own_reads(host: Host, choice: backend.SandboxChoic
     )
     assert [test_run.ended.exit for test_run in test_runs] == [0, 0, 0, 0]
     assert [test_run.reads for test_run in test_runs] == [
-        FileReads(tracked=frozenset({"a.js"}), prebuilt=frozenset({"dist"})),
+        FileReads(tracked=frozenset({"a.js", "tests/a.csv"}), prebuilt=frozenset({"dist"})),
         FileReads(),
         FileReads(tracked=frozenset({"b.js"})),
         FileReads(),

@@ -1,0 +1,178 @@
+"""Agents start only if the baseline can judge a change, and the tests must have seen a change."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+import tomllib
+from collections.abc import Mapping
+from pathlib import Path
+from types import SimpleNamespace
+from typing import cast
+
+import pytest
+from msgspec.structs import replace
+from tests.support.sandbox.host import Host
+
+from waggle.errors import WaggleError
+from waggle.git.locate import find_repository
+from waggle.sandbox import backend, mounts
+from waggle.sandbox.policy import SandboxPolicy
+from waggle.space import LocalSpace
+from waggle.testrunner import read_observer, runner, visibility
+from waggle.testrunner.baseline_check import check_baseline
+from waggle.testrunner.environments import EnvironmentCache
+from waggle.testrunner.settings import Excuses
+from waggle.testrunner.settings import TestSettings as Settings
+from waggle.testrunner.suite_runner import TIMINGS, SuiteRunner
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
+UNITTEST = Settings(commands=("python3 -B -m unittest",))
+CONNECT = "socket.socket().connect_ex(('127.0.0.1', 9))"
+BUILD = "mkdir -p dist && cp cart.py dist/built.py"
+
+
+def write_tests(module: str = "cart", **bodies: str) -> str:
+    bodies = {"total": f"self.assertEqual({module}.TOTAL, 5)", **bodies}
+    methods = "".join(f"    def test_{name}(self): {body}\n" for name, body in bodies.items())
+    return f"import socket, unittest, {module}\nclass T(unittest.TestCase):\n{methods}"
+
+
+class Project:
+    """A repository with one module, and the runner of its tests."""
+
+    def __init__(self, directory: Path) -> None:
+        self.host = Host(directory, as_root=True)
+        self.commit = ""
+
+    def open_runner(self, files: Mapping[str, str], settings: Settings = UNITTEST) -> SuiteRunner:
+        host = self.host
+        if files:
+            self.commit = host.commit({".gitignore": "dist\n", "cart.py": "TOTAL = 5\n", **files})
+        repository = find_repository(str(host.repo_root), {})
+        sandbox = backend.select_sandbox(repository, str(host.runs_dir), SandboxPolicy(), host.env)
+        env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=host.env)
+        notes = host.directory / "notes"
+        environments = EnvironmentCache(env, settings.setup, str(host.runs_dir), str(notes))
+        space = SimpleNamespace(
+            repository=repository,
+            store_dir=str(notes),
+            get_run_path=lambda *names: str(notes.joinpath(*names)),
+        )
+        return SuiteRunner(cast("LocalSpace", space), environments, settings, str(host.runs_dir))
+
+    def check(self, suite_runner: SuiteRunner, *, in_queue: bool = True) -> str:
+        checked = check_baseline(suite_runner, self.commit, excuses_failures=in_queue)
+        return "\n".join(asyncio.run(checked).warnings)
+
+    def check_change(self, suite_runner: SuiteRunner, path: str) -> visibility.Visibility:
+        async def check() -> visibility.Visibility:
+            suite = (await suite_runner.test_commit(self.commit, "own")).suite
+            reads = {command: result.reads for command, result in suite.commands.items()}
+            return await visibility.check_change_was_seen(suite_runner, self.commit, reads, [path])
+
+        return asyncio.run(check())
+
+    def write_old_build(self) -> None:
+        (self.host.repo_root / "dist").mkdir()
+        (self.host.repo_root / "dist/built.py").write_text("TOTAL = 5\n")
+
+    def count_runs(self) -> int:
+        return len(self.host.directory.joinpath("notes", *TIMINGS).read_text().splitlines())
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Project:
+    return Project(tmp_path)
+
+
+@pytest.mark.parametrize("records_reads", [True, False])
+def test_tests_that_ignore_the_sources_start_no_agent(
+    project: Project, monkeypatch: pytest.MonkeyPatch, *, records_reads: bool
+) -> None:
+    monkeypatch.setattr(read_observer, "_records_reads", lambda _directory: records_reads)
+    settings = Settings(commands=("sh check.sh",))
+    with pytest.raises(WaggleError, match="does not test the code in waggle's checkout"):
+        project.check(
+            project.open_runner({"check.sh": "echo 3 passed\n"}, settings), in_queue=False
+        )
+    warnings = project.check(
+        project.open_runner({}, replace(settings, allows_placeholder_tests=True))
+    )
+    assert ("could not observe" in warnings) != records_reads
+
+
+@pytest.mark.parametrize("copied_files_max", [100, 0], ids=["copied", "mounted"])
+def test_old_build_output_is_confirmed_once_and_needs_review(
+    project: Project, monkeypatch: pytest.MonkeyPatch, copied_files_max: int
+) -> None:
+    monkeypatch.setattr(mounts, "COPIED_FILES_MAX", copied_files_max)
+    project.write_old_build()
+    files = {"test_cart.py": write_tests(), "test_built.py": write_tests("dist.built")}
+    suite_runner = project.open_runner(files)
+    assert "setup = " in project.check(suite_runner)
+    assert "not rebuilt (dist)" in project.check_change(suite_runner, "cart.py").review_reason
+    assert project.count_runs() == 2
+    assert not project.check(project.open_runner({}, replace(UNITTEST, setup=BUILD)))
+
+
+def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:
+    settings = replace(UNITTEST, setup=BUILD)
+    suite_runner = project.open_runner({"test_built.py": write_tests("dist.built")}, settings)
+    assert not project.check(suite_runner)
+    assert project.check_change(suite_runner, "cart.py") == visibility.Visibility()
+
+
+def test_unread_tests_need_review_but_unused_output_does_not(project: Project) -> None:
+    project.write_old_build()
+    suite_runner = project.open_runner(
+        {
+            "test_cart.py": write_tests(scan="open('dist/built.py').read()"),
+            "unused.py": "",
+            "web/package.json": "{}",
+            "web/app.js": "",
+            "web/app.test.js": "test('app', () => {})",
+        }
+    )
+    warnings = project.check(suite_runner)
+    assert "no test command read the tests in web/" in warnings
+    assert "build output" not in warnings
+    assert "web/app.test.js" in project.check_change(suite_runner, "web/app.js").review_reason
+    assert project.check_change(suite_runner, "unused.py") == visibility.Visibility(
+        caveats=("no test loaded unused.py",)
+    )
+
+
+@pytest.mark.parametrize(
+    ("body", "option"),
+    [
+        (f"self.assertEqual({CONNECT}, 0)", "--port N"),
+        ("open('/srv/waggle-has-no-such-file')", "--readable PATH"),
+    ],
+)
+def test_a_failure_of_the_machine_stops_the_queue_until_it_is_listed(
+    project: Project, body: str, option: str
+) -> None:
+    suite_runner = project.open_runner({"test_cart.py": write_tests(machine=body)})
+    assert option in project.check(suite_runner, in_queue=False)
+    with pytest.raises(WaggleError, match="no agent was started") as raised:
+        project.check(suite_runner)
+    assert option in raised.value.next_step
+    (line,) = re.findall("known_failures = .*", raised.value.next_step)
+    excuses = Excuses(known_failures=tuple(tomllib.loads(line)["known_failures"]))
+    assert not project.check(project.open_runner({}, replace(UNITTEST, excuses=excuses)))
+
+
+def test_a_red_target_starts_agents_although_other_tests_try_connections(project: Project) -> None:
+    tests = write_tests(
+        bug="self.assertEqual(1, 2)",
+        new_file="open('prices.csv')",
+        new_module="import discounts",
+        offline=f"print('Connection refused'); {CONNECT}",
+        skips=f"{CONNECT} and self.skipTest('no database')",
+    )
+    settings = replace(UNITTEST, excuses=Excuses(is_automatic=False))
+    warnings = project.check(project.open_runner({"test_cart.py": tests}, settings))
+    assert "skipped 1 test, and 2 connections failed" in warnings
+    assert "unless it fixes 3 tests" in warnings
