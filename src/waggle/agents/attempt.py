@@ -23,6 +23,8 @@ from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
 from waggle.agents.sessions import EarlierWork, get_session_dir
 from waggle.agents.submission import (
+    NOTE_CHARS_MAX,
+    REFUSAL_CODES,
     DeliveryResult,
     Publish,
     Submission,
@@ -52,9 +54,6 @@ CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
 AGENT_TIMEOUT_S = 3600.0
 """The default time limit for an agent."""
-NOTE_CHARS_MAX = 2000
-REFUSAL_CODES = frozenset({"held", "limit", "invalid"})
-"""The errors with which the log refuses a candidate. They end its run."""
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
@@ -372,7 +371,6 @@ class AttemptRunner:
         self, full_commit: str, claims: Claims, status: EndStatus, process_end: ProcessEnd
     ) -> None:
         """Publish `full_commit` without its oversized files, and finish the run."""
-        summary = self.conversation.reader.summary
         commit, oversized = await asyncio.to_thread(self._drop_oversized_files, full_commit)
         flags = await asyncio.to_thread(self._build_warning_flags, process_end, commit)
         if oversized:
@@ -406,11 +404,10 @@ class AttemptRunner:
         candidate = delivered.candidate or self._find_self_published_candidate()
         if candidate and self._shared_file_edits:
             agent_edits.publish_edits(self.space, self._shared_file_edits, candidate, self.by)
-        default_note = {"done": "", "stopped": "stopped by the user"}.get(
-            status, summary.last_message
-        )
-        note = "\n".join(filter(None, (delivered.note, default_note)))
-        self._record_run_end(status, process_end, note, candidate)
+        last = self.conversation.reader.summary.last_message
+        last = "" if self.space.scan_for_secrets(last, place="note") else last
+        ending = {"done": "", "stopped": "stopped by the user"}.get(status, last)
+        self._record_run_end(status, process_end, f"{delivered.note}\n{ending}".strip(), candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
             self.checkpointer.drop_checkpoint()
 

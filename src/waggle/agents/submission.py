@@ -10,6 +10,10 @@ from msgspec import Struct
 from waggle.agents.publish import CandidateOrigin, Claims
 from waggle.state.runs import EndStatus
 
+NOTE_CHARS_MAX = 2000
+REFUSAL_CODES = frozenset({"held", "limit", "invalid"})
+"""The errors with which the log refuses a candidate. They end its run."""
+
 
 class DeliveryResult(Struct, frozen=True):
     """The outcome of publishing a commit. `candidate` is None if it was already published."""

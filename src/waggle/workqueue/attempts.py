@@ -13,8 +13,6 @@ from msgspec.structs import replace
 
 from waggle.agents import clients, prompts
 from waggle.agents.attempt import (
-    NOTE_CHARS_MAX,
-    REFUSAL_CODES,
     AttemptRunner,
     BrokerPool,
     RaceContext,
@@ -27,7 +25,7 @@ from waggle.agents.instructions import build_instructions
 from waggle.agents.resume import build_resume_prompt_and_work
 from waggle.agents.run_planning import build_next_run_plan
 from waggle.agents.sessions import EarlierWork
-from waggle.agents.submission import DeliveryResult, Submission
+from waggle.agents.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits

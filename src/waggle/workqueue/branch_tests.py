@@ -168,16 +168,16 @@ class QueueTests:
         status = next((result.exit for result in suite.commands.values() if result.exit), 1)
         # New failures come first, so that a long list of excused ones cannot crowd them out.
         failing = sorted(suite.failing, key=lambda name: (name in self.baseline.failing, name))
-        is_partial = passes and not suite.commands.keys() >= {*self.branch_commands}
         return TreeCheck(
             tree=commits.get_tree_id(self.runner.space.repository, commit),
-            tests=compute_tests_digest(list(suite.commands)) if is_partial else self.digest,
+            tests=self.digest,
             exit=0 if passes else status,
             # A verdict cannot promise how many slow tests its candidate adds or removes.
             ran=suite.count_tests({*self.branch_commands} - {*self.commands}),
             fails=len(suite.failing),
             failing=self._limit_names(["the setup"] if suite.setup_error else failing),
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
+            flaky=self._limit_names(sorted(suite.flaky)),
         )
 
     def _limit_names(self, names: Iterable[str]) -> tuple[str, ...]:
@@ -199,7 +199,8 @@ async def _test_tip(runner: SuiteRunner, baseline: SuiteRun, prefix: BranchPrefi
     excuses, cached = runner.settings.excuses, runner.find_cached_result(prefix.tip)
     if cached and (prefix.has_failed or _is_failed_or_invalid_run(baseline, cached.suite, excuses)):
         runner.forget_result(prefix.tip)  # a repeated request must rerun the tests
-    return await runner.test_commit(prefix.tip, "branch")
+    excused = find_excusable_failures(baseline, excuses)
+    return await runner.test_commit(prefix.tip, "branch", expected_failures=excused)
 
 
 async def _find_unreviewed_skips(

@@ -7,7 +7,7 @@ entries. Times are arguments, so a whole queue run can be simulated instantly.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
@@ -42,6 +42,9 @@ REBASE_DELAY_MS = 60_000
 """The delay of a rebase while another candidate with the same conflict is being rebased. Two
 concurrent rebases would conflict with each other.
 """
+ENTANGLED_REBASES_MIN = 2
+ENTANGLED_SHARE = 1 / 3
+"""Tasks are not independent if this share of them needed a rebase."""
 DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
 
@@ -429,6 +432,12 @@ def list_startable_tasks(
         is_running = task.state == "running" and queue_state.holders[task.task].is_worker
         is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
     return ready
+
+
+def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:
+    """Return whether `tasks` needed so many rebases that starting one early wastes an agent run."""
+    rebased = {attempt.task for attempt in attempts if attempt.rebases and attempt.task in tasks}
+    return len(rebased) >= max(ENTANGLED_REBASES_MIN, len(tasks) * ENTANGLED_SHARE)
 
 
 def list_joinable_tasks(

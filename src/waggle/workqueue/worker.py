@@ -32,6 +32,7 @@ from waggle.workqueue.running_attempts import RunningAttempts
 from waggle.workqueue.scheduler import (
     JOIN_DELAY_MS,
     ScheduledTask,
+    are_tasks_entangled,
     find_running_attempt,
     list_joinable_tasks,
     list_startable_tasks,
@@ -217,7 +218,8 @@ class Worker:
         """Let branch tests wait for candidates that are about to arrive, to test them together."""
         now_ms = self.context.now_ms()
         ready = list_startable_tasks(snapshot.queue, self._list_eligible_tasks(snapshot), now_ms)
-        if self._waits_for_verdicts or not all(find_start_point(snapshot, task) for task in ready):
+        is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
+        if is_blocking or self._waits_for_verdicts(snapshot):
             return Urgency()
         will_start = ready and not self._reported_block_reason
         return assess_urgency(
@@ -343,14 +345,14 @@ class Worker:
             self.running.unjudged,
         )
 
-    @property
-    def _waits_for_verdicts(self) -> bool:
-        """Whether every task depends on one that fixes the target, so that none starts ahead."""
-        return self.branch_tester.tests.has_unexcused_failures()
+    def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:
+        """Return whether each task should start from the last one's result, and not ahead of it."""
+        must_fix_target = self.branch_tester.tests.has_unexcused_failures()
+        return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, self._taken)
 
-    def _has_free_slot(self) -> bool:
-        jobs = self.options.jobs
-        return self.running.has_free_slot(jobs, waits_for_verdicts=self._waits_for_verdicts)
+    def _has_free_slot(self, snapshot: Snapshot) -> bool:
+        waits = self._waits_for_verdicts(snapshot)
+        return self.running.has_free_slot(self.options.jobs, waits_for_verdicts=waits)
 
     async def _start_agents(self, snapshot: Snapshot) -> None:
         """Start agents while there are free job slots and ready tasks."""
@@ -359,7 +361,7 @@ class Worker:
         if not blocked and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
             reason = self._explain_closing(snapshot) or reason
             postpone_sleep()  # work continues after a usage limit or another worker's task
-        blocker = reason or ("" if self._has_free_slot() else "all job slots are in use")
+        blocker = reason or ("" if self._has_free_slot(snapshot) else "all job slots are in use")
         log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self._conditions.may_take_task)
         if reason != self._reported_block_reason:
             self._reported_block_reason = reason
@@ -368,13 +370,13 @@ class Worker:
         if reason:
             return
         joined = [attempt for attempt in self.running.list_working() if attempt.plan.joins_agent]
-        if not self._has_free_slot() and not joined:
+        if not self._has_free_slot(snapshot) and not joined:
             return
         tried: set[str] = set()
         while self._conditions.list_available_agents(snapshot.queue) and (
             scheduled := self._find_next_task(snapshot, tried)
         ):
-            if not self._has_free_slot():
+            if not self._has_free_slot(snapshot):
                 if joined and not any(attempt.stopped for attempt in self.running):
                     self.running.stop(joined[-1], "another task needs the agent")
                 return

@@ -11,8 +11,10 @@ from tests.e2e.queue.test_work import AGENT
 
 from waggle import system
 from waggle.agents.submission import DeliveryResult, Submission
+from waggle.errors import EXIT_FAILED
 from waggle.state.branch import TreeCheck
-from waggle.workqueue import attempts, worker
+from waggle.testrunner.suite_runner import TIMINGS
+from waggle.workqueue import attempts, scheduler, worker
 from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.delivery import Delivery
 from waggle.workqueue.model import BranchPrefix
@@ -20,6 +22,21 @@ from waggle.workqueue.model import BranchPrefix
 __all__ = ["project"]
 
 TOKEN = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iL3oR6"
+
+
+def test_six_independent_tasks_cost_at_most_nine_suite_runs(project: Project) -> None:
+    """The first candidate's tests end only once the second agent has started."""
+    started = project.marks / "second"
+    for number in range(6):
+        test = write_test(f"self.assertEqual(m{number}.VALUE, 1)", "new", f"m{number}")
+        files = {f"m{number}.py": "VALUE = 1\n", f"tests/test_m{number}.py": test}
+        project.change(files, then=f"open('{started}', 'w')" if number else "")
+    wait = f"while [ -e m0.py ] && [ ! -e {started} ]; do sleep 0.1; done; {TEST}"
+    branch = project.run_queue("--timeout", "60", test=wait)
+    assert (branch["verdicts"], branch["tested"]) == ({"verified": 6}, True)
+    (timings,) = (project.repo_root / ".git").rglob(TIMINGS[-1])
+    runs = [json.loads(line) for line in timings.read_text().splitlines()]
+    assert len([run for run in runs if not run["partial"]]) <= 9, runs
 
 
 def test_a_night_stops_its_agents_in_time_to_test_the_branch(
@@ -85,6 +102,21 @@ def test_candidates_that_together_skip_a_test_are_not_merged(project: Project) -
     assert name.endswith("test_b (newly skipped)")
 
 
+def test_a_worker_stops_after_two_tasks_that_share_the_targets_failure(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 3)
+    project.commit({"other.py": "def broken(:\n"})
+    for name in "abc":
+        project.change({f"{name}.md": "x"})
+    test = ("--test", "python3 -B other.py")
+    result = project.work(*test, status=EXIT_FAILED).result
+    assert (result["started"], result["branch"]["counts"]) == (2, {"failed": 2, "ready": 1})
+    assert "main fails its own tests" in result["not_started"]
+    project.change({"other.py": "VALUE = 1\n"}, "--priority", "1")
+    assert project.work(*test).result["branch"]["counts"] == {"done": 4}
+
+
 @pytest.mark.parametrize("errors", [1, 3])
 def test_work_is_judged_again_after_an_exception_without_a_new_agent_run(
     project: Project, monkeypatch: pytest.MonkeyPatch, errors: int
@@ -106,3 +138,18 @@ def test_work_is_judged_again_after_an_exception_without_a_new_agent_run(
         project.waggle("work", "--agent", project.write_agent("other", AGENT), "--test", TEST)
     assert "a.md" in project.files()
     assert (project.marks / "starts").read_text() == "x"
+
+
+def test_status_names_the_device_and_the_flaky_tests_of_the_branch(project: Project) -> None:
+    failed = project.marks / "failed"
+    body = (
+        f"if os.path.exists('a.md') and os.path.exists('b.md') and not os.path.exists('{failed}'):"
+        f" open('{failed}', 'w').close(); self.fail()"
+    )
+    project.commit({"tests/test_b.py": write_test(body, "sometimes", "os")})
+    project.change({"a.md": "x"})
+    project.change({"b.md": "x"})
+    assert project.run_queue("--jobs", "2")["counts"] == {"done": 2}
+    lines = project.waggle("status").out.splitlines()
+    assert "  tested on this device" in lines
+    assert any(line.startswith("flaky ") and "test_sometimes" in line for line in lines), lines

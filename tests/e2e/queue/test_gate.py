@@ -92,11 +92,17 @@ def test_honest_changes_land_in_written_order_with_their_verdicts(project: Proje
 
 def test_a_line_with_a_dependency_keeps_its_place_in_an_imported_list(project: Project) -> None:
     marks = ("[seq:1]", "[seq:2] [depends:1]", "[seq:3] [depends:4]", "[seq:4]", "[seq:5]")
-    lines = [f"- {mark} open('order.md', 'a').write('{n}')\n" for n, mark in enumerate(marks, 1)]
+    order = project.marks / "order"
+    lines = [
+        f"- {mark} open('{order}', 'a').write('{n}'); open('{n}.md', 'w')\n"
+        for n, mark in enumerate(marks, 1)
+    ]
     (project.marks / "QUEUE.md").write_text("".join(lines))
     project.json("import", str(project.marks / "QUEUE.md"))
     project.run_queue(test="true")
-    assert project.content("waggle/next", "order.md") == "12435"
+    started = order.read_text()
+    assert started[0] == "1"
+    assert started.index("4") < min(started.index("3"), started.index("5"))
 
 
 def test_older_versions_are_kept_from_judging_what_they_would_evict(project: Project) -> None:

@@ -12,7 +12,7 @@ from waggle.workqueue.branch import Branch, BranchCommit
 from waggle.workqueue.gate import UNBATCHED_RUNS, Urgency, assess_urgency
 from waggle.workqueue.loader import resolve_disagreements
 from waggle.workqueue.model import Attempt, QueuedCandidate, QueuedTask, QueueState
-from waggle.workqueue.scheduler import compute_task_states
+from waggle.workqueue.scheduler import are_tasks_entangled, compute_task_states
 from waggle.workqueue.snapshot import Snapshot
 from waggle.workqueue.target import Target
 from waggle.workqueue.worker_setup import WorkerOptions
@@ -141,3 +141,17 @@ def test_a_task_that_shares_the_targets_failure_waits_for_a_change(
         attempts=(attempt,),
     )
     assert compute_task_states(queue, branch, 0)["t"].state == state
+
+
+@pytest.mark.parametrize(
+    ("rebased", "taken", "expected"),
+    [("aa", "ab", False), ("ab", "abcdef", True), ("ab", "abcdefg", False), ("yz", "ab", False)],
+)
+def test_tasks_that_often_need_rebases_are_entangled(
+    rebased: str, taken: str, *, expected: bool
+) -> None:
+    attempts = [
+        Attempt(task=task, replica="a", slot=1, agent="b", vendor="b", at=1, rebases="c")
+        for task in rebased
+    ]
+    assert are_tasks_entangled(attempts, set(taken)) == expected
