@@ -58,6 +58,14 @@ def find_packages(context: Context, near: str, setup: str | None) -> list[Packag
     return find_package_tests(Project(root, context.environ), near, setup, tracked)
 
 
+def read_committed_policy(context: Context) -> policy.WorkPolicy:
+    """Return the settings in the last commit, or the defaults if there are no valid ones."""
+    try:
+        return policy.read_policy(context.repository, "HEAD").policy
+    except WaggleError:  # There is no commit yet, or a run will report the invalid settings.
+        return policy.WorkPolicy()
+
+
 def propose_test_settings(
     context: Context, commands: Sequence[str] | None = None, setup: str | None = None
 ) -> ProposedTests | None:
@@ -68,10 +76,7 @@ def propose_test_settings(
     root = context.repository.work_tree
     if root is None:
         return None
-    try:
-        configured = policy.read_policy(context.repository, "HEAD").policy
-    except WaggleError:  # There is no commit yet, or a run will report the invalid settings.
-        configured = policy.WorkPolicy()
+    configured = read_committed_policy(context)
     setup = setup or configured.setup
     packages = find_packages(context, "", setup)
     if commands is None:

@@ -49,6 +49,7 @@ from waggle.commands.sandbox_options import (
     WritableOpt,
     build_test_environment,
 )
+from waggle.commands.test_detection import read_committed_policy
 from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.git.locate import Repository
 from waggle.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
@@ -213,8 +214,9 @@ def doctor(  # noqa: PLR0913 - one for each option
             findings += probe_ledger_support(context, item, minutes * 60) if item.can_push else ()
     report = None
     if is_healthy and not (remote or minutes):
+        ports = (*read_committed_policy(context).ports, *port)
         options = SandboxOptions(
-            writable=writable, readable=readable, variables=env, ports=port, choice=sandbox
+            writable=writable, readable=readable, variables=env, ports=ports, choice=sandbox
         )
         request = sandbox_tests.TestRequest(tests=test, setup=setup, timeout_s=timeout)
         report, sandbox_findings = _run_sandbox_checks(context, options, None if quick else request)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -102,3 +103,45 @@ def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
     comparison = compare_results(base, results)
     assert comparison.fixed == 1, output
     assert comparison.is_invalid
+
+
+def make_modules() -> dict[str, str]:
+    """Return a build in which `app` depends on `core`, and a test of `core` fails."""
+    coordinates = "<groupId>com.example</groupId><artifactId>{}</artifactId><version>1</version>"
+    child = (
+        f"<project><modelVersion>4.0.0</modelVersion><parent>{coordinates.format('sums')}</parent>"
+        "<artifactId>{}</artifactId><dependencies>{}</dependencies></project>"
+    )
+    modules = (
+        "<packaging>pom</packaging><modules><module>core</module><module>app</module></modules>"
+    )
+    test = PROJECT["src/test/java/com/example/SumsTest.java"]
+    return {
+        **{f"core/{path}": text for path, text in PROJECT.items()},
+        "pom.xml": PROJECT["pom.xml"].replace("<properties>", f"{modules}<properties>"),
+        "core/pom.xml": child.format("core", ""),
+        "app/pom.xml": child.format(
+            "app", f"<dependency>{coordinates.format('core')}</dependency>"
+        ),
+        "app/src/test/java/com/example/AppTest.java": test.replace("SumsTest", "AppTest"),
+        "mvnw": f'#!/bin/sh\nexec {shutil.which("mvn")} "$@"\n',
+    }
+
+
+def test_failure_hides_no_dependent_module_and_tests_can_be_selected(tmp_path: Path) -> None:
+    require_program("mvn")
+    write_files(tmp_path / "all", make_modules())
+    status, output, results = run_tests(tmp_path / "all", MAVEN, **QUICK)
+    assert status == 1, output
+    assert results is not None, output
+    assert set(results.failing) == {"com.example.SumsTest.adds", "com.example.AppTest.adds"}
+
+    write_files(tmp_path / "one", make_modules())
+    (tmp_path / "one" / "mvnw").chmod(0o755)
+    selected = "com.example.AppTest.keeps"
+    command = MAVEN.replace("mvn", "./mvnw -o")
+    status, output, results = run_tests(tmp_path / "one", command, [selected], **QUICK)
+    assert status == 0, output
+    assert results is not None, output
+    assert results.outcomes == {selected: "passed"}
+    assert results.canaries_ok is True

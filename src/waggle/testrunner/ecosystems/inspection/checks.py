@@ -99,7 +99,7 @@ STOPS_EARLY = re.compile(
     r"|\b(?:pnpm\b.* (?:-r|--recursive)|lerna run)\b(?!.*--no-bail)"
 )
 """A command that skips the remaining tests after a failure."""
-KEEPS_GOING = re.compile(r"_config_bail=false|--no-bail|--continue|--maxfail=0")
+KEEPS_GOING = re.compile(r"--no-bail|--continue|--maxfail=0")
 BAIL_SETTING = re.compile(r"""\bbail["']?\s*[:=]\s*(?:true|[1-9])""")
 BAIL_FILES = {
     tool: ("package.json", *(f"{stem}.{suffix}" for suffix in _CONFIG_SUFFIXES))

@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
+from waggle.testrunner.ecosystems.packages.scripts import read_scripts
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
 
 _MANAGER_BY_LOCK_FILE = {
@@ -22,6 +23,7 @@ _MANAGER_BY_LOCK_FILE = {
 _TEST_FILE = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]test\.[cm]?[jt]s$")
 _RUNNERS = {"vitest": "vitest run", "jest": "jest", "mocha": "mocha", "ava": "ava"}
 _DEPENDENCY_KEYS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
+_RECURSIVE_PNPM = re.compile(r"pnpm(?: --[\w=-]+)* (?:-r|--recursive)(?!.*bail)(?: [\w:=-]+)+")
 _OTHER_ECOSYSTEM_COMMAND = re.compile(
     r"\b(?:python\d?|pytest|tox|cargo|go|make|mvn|deno|rake|rspec)\b"
 )
@@ -102,7 +104,7 @@ def find_test_command(project: Project) -> TestCommand | None:
         ci_prefix = "CI=true " if re.search(r"react-scripts|craco", script) else ""  # no watch mode
         command = f"{ci_prefix}{manager} {'run ' * (manager == 'bun')}test"
         return TestCommand(
-            command=_add_keep_going(command, script),
+            command=_add_keep_going(project, command, script),
             reason=f"package.json has the test script `{preview}`",
             combinable=can_run and not _OTHER_ECOSYSTEM_COMMAND.search(script),
         )
@@ -112,10 +114,13 @@ def find_test_command(project: Project) -> TestCommand | None:
     return _find_installed_runner(project) or find_fallback_test_command(project)
 
 
-def _add_keep_going(command: str, script: str) -> str:
+def _add_keep_going(project: Project, command: str, script: str) -> str:
     """Return `command`, changed so that its `script` tests every package even if one fails."""
-    if re.search(r"\bpnpm\b.* (?:-r|-F|--recursive|--filter)\b(?!.*--no-bail)", script):
-        return f"npm_config_bail=false pnpm_config_bail=false {command}"
+    hooks = read_scripts(project.read_text("package.json")).keys() & {"pretest", "posttest"}
+    if _RECURSIVE_PNPM.fullmatch(script) and "posttest" not in hooks:
+        # The option cannot be passed on: `pnpm --no-bail test` exits with 0 if the script fails.
+        before = "pnpm run pretest && " if hooks else ""
+        return before + script.replace("pnpm", "pnpm --no-bail", 1)
     for program, option in (("turbo", "--continue"), ("lerna", "--no-bail")):
         if re.search(rf"\b{program} (?!.*(?:[;&|]| -- |{option}))", script):
             return f"{command}{' --' if command.startswith('npm') else ''} {option}"
