@@ -121,6 +121,14 @@ class CheckTracer:
         for task in expanded:
             directory = join_path(step.directory, task.directory)
             inner = self.trace_script(task.script, directory, depth + 1) if task.script else [plain]
+            if (
+                not inner
+                and checks.BUILD.match(command)
+                and not checks.COMPILES.search(task.script)
+            ):
+                inner = [
+                    Invocation(step=Step(directory, command), tool=task.name)
+                ]  # it only copies
             found += mark_as_checks(inner) if CHECK_NAME.search(task.name) else inner
         return list(dict.fromkeys(found))
 

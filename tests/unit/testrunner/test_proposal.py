@@ -114,8 +114,12 @@ def test_step_that_cannot_be_translated_is_only_named(
     assert [obstacle in check.obstacle for check in proposal.unrun] == [True]
 
 
-def test_build_before_the_tests_becomes_the_setup(tmp_path: Path) -> None:
-    files = {WORKFLOW: make_workflow("npm ci", "npm run build", "npm test", "npm publish")}
+@pytest.mark.parametrize("build", ["vite build", "tsc", "mkdir -p dist && cp a.js dist/"])
+def test_build_before_the_tests_becomes_the_setup(build: str, tmp_path: Path) -> None:
+    files = {
+        WORKFLOW: make_workflow("npm ci", "npm run build", "npm test", "npm publish"),
+        "package.json": json.dumps({"scripts": {**SCRIPTS, "build": build}}),
+    }
     proposal = propose(tmp_path, files, "npm test")
     assert (proposal.tests, proposal.setup) == (("npm test",), "npm ci && npm run build")
     assert propose(tmp_path, files, "npm test", setup=proposal.setup).unrun == ()

@@ -120,11 +120,23 @@ def _add_keep_going(project: Project, command: str, script: str) -> str:
     if _RECURSIVE_PNPM.fullmatch(script) and "posttest" not in hooks:
         # The option cannot be passed on: `pnpm --no-bail test` exits with 0 if the script fails.
         before = "pnpm run pretest && " if hooks else ""
-        return before + script.replace("pnpm", "pnpm --no-bail", 1)
+        return before + script.replace("pnpm", _build_pnpm_prefix(project), 1)
     for program, option in (("turbo", "--continue"), ("lerna", "--no-bail")):
         if re.search(rf"\b{program} (?!.*(?:[;&|]| -- |{option}))", script):
             return f"{command}{' --' if command.startswith('npm') else ''} {option}"
     return command
+
+
+def _build_pnpm_prefix(project: Project) -> str:
+    """Return pnpm with the options that make it test every package even if one fails.
+
+    Recent versions skip the dependents of a failed package unless the order is ignored. The order
+    is kept if testing a package also builds it.
+    """
+    members = map(project.enter, list_workspace_members(project))
+    declared = (read_scripts(member.read_text("package.json")) for member in members)
+    builds = any("pretest" in scripts or "build" in scripts.get("test", "") for scripts in declared)
+    return "pnpm --no-bail" if builds else "pnpm --no-bail --no-sort"
 
 
 def _find_workspace_command(project: Project, manager: str) -> TestCommand | None:
@@ -134,7 +146,7 @@ def _find_workspace_command(project: Project, manager: str) -> TestCommand | Non
     if not tested:
         return None
     commands = {
-        "pnpm": "pnpm -r --no-bail test",
+        "pnpm": f"{_build_pnpm_prefix(project)} -r test",
         "yarn": "yarn workspaces foreach -A run test",
         "npm": "npm test --workspaces --if-present",
         "bun": "bun run --filter '*' test",
