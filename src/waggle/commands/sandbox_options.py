@@ -25,7 +25,8 @@ SECONDS_MAX = work_policy.SECONDS_MAX
 TimeoutOpt = Annotated[
     float | None,
     opt(
-        "timeout in seconds per agent and test run (default: 3600 for agents, 900 for tests)",
+        "timeout in seconds per agent and test run (default: from .waggle.toml, or 3600 for "
+        "agents and 900 for tests)",
         "S",
         minimum=0.001,
         maximum=SECONDS_MAX,
