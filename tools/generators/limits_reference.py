@@ -130,6 +130,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         {
             "`config.toml` and `effects.toml`": "store.config:CONFIG_BYTES_MAX",
             "`.waggle.toml`": "workqueue.policy:POLICY_BYTES_MAX",
+            "Ports in `.waggle.toml`": "workqueue.policy:PORTS_MAX",
             "A client's settings file that `init` edits": "onboarding.installer:FILE_BYTES_MAX",
             "Nesting in any of these": _NESTING,
             "A shared file": "shared_files.merged_text:TEXT_BYTES_MAX",

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
-from waggle.commands.landing.suites import load_queue_settings
 from waggle.commands.test_config import (
     build_environment,
+    load_queue_settings,
     resolve_test_config,
     reuse_saved_options,
 )

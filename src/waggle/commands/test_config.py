@@ -23,8 +23,9 @@ from waggle.sandbox.backend import SandboxChoice
 from waggle.state.task_lists import has_forge_tasks
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
-from waggle.workqueue import policy
+from waggle.workqueue import policy, saved_settings, target
 from waggle.workqueue.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
+from waggle.workqueue.target import WorkSettings
 from waggle.workqueue.test_config import TestConfig, TestOptions
 
 Options = TypeVar("Options", bound=TestOptions)
@@ -95,6 +96,29 @@ def collect_test_options(context: Context, request: object, kind: type[Options])
         writable=tuple(os.path.join(context.cwd, path) for path in options.writable),
         readable=tuple(os.path.join(context.cwd, path) for path in options.readable),
     )
+
+
+def load_or_create_work_settings(context: Context) -> WorkSettings:
+    """Return the settings of the last local worker, or derive and save the project's defaults."""
+    repository = context.repository
+    settings = target.load_settings(repository.store_dir)
+    if settings is None:
+        commit = target.fetch_target_branch(repository, "", context.environ).commit
+        resolved = resolve_test_config(context, WorkSettings(), commit, detect_in="").settings
+        settings = saved_settings.save_resolved_settings(
+            repository, WorkSettings(added_setup=""), resolved
+        )
+    return settings
+
+
+def load_queue_settings(context: Context) -> tuple[WorkSettings, str]:
+    """Return the queue's settings with what the target requires now, and the target's commit."""
+    settings = load_or_create_work_settings(context)
+    commit = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
+    required = policy.read_policy(context.repository, commit).policy
+    return saved_settings.add_requirements(
+        settings, required, context.make_command_portable
+    ), commit
 
 
 def reuse_saved_options(

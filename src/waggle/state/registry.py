@@ -18,7 +18,7 @@ FOLDS: tuple[Fold, ...] = (
         "ranking.projection:RANKING_FOLD",
     ),
     LazyFold("agent_questions", 1, "2ddfdcc6", "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
-    LazyFold("branch", 3, "d2dd6722", "result tree", "state.branch:BRANCH_FOLD"),
+    LazyFold("branch", 4, "08d035c9", "result tree", "state.branch:BRANCH_FOLD"),
     LazyFold("claims", 1, "a96ad852", "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 2, "abedd75a", "effect", "state.effects:EFFECT_FOLD"),
     LazyFold("facts", 2, "48b55f29", "fact", "state.facts:FACT_FOLD"),

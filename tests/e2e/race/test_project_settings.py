@@ -72,7 +72,8 @@ def test_a_race_excuses_only_listed_failures_of_slow_tests(workspace: Workspace)
     race = workspace.race("--agent", workspace.write_fixer(), "--land", status=EXIT_FAILED)
     assert "known_failures" in race.result["not_landed"]
     workspace.commit({POLICY_FILE: f"{policy}known_failures = ['*test_it']\n"})
-    assert workspace.waggle("race", "--resume", "--task", race.result["task"], "--land").status == 0
+    resumed = workspace.waggle("race", "--resume", "--task", race.result["task"], "--land")
+    assert resumed.status == 0, resumed
 
 
 def test_a_race_does_not_land_a_change_to_its_settings(workspace: Workspace) -> None:

@@ -13,8 +13,9 @@ from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store, has_store
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeSynced, RoundOptions
-from waggle.commands.landing.suites import build_hook_sandbox, load_or_create_work_settings
+from waggle.commands.landing.suites import build_hook_sandbox
 from waggle.commands.operation import operation, opt
+from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.forge_settings import ForgeSettings

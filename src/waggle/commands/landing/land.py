@@ -12,23 +12,22 @@ from msgspec.structs import replace
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import sync_and_get_next_delay
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
-from waggle.commands.landing.suites import (
-    build_tests_and_run_baseline,
-    load_or_create_work_settings,
-    open_hook_environments,
-)
+from waggle.commands.landing.suites import build_tests_and_run_baseline, open_hook_environments
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
 )
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
+from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.state.tasks import Task
+from waggle.testrunner.settings import Excuses
+from waggle.testrunner.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue import landing_plan, saved_settings, status_cache
@@ -288,9 +287,12 @@ def _land_commits_on_target(
 
 
 def land_race_candidate(
-    context: Context, task: Task, candidate_id: str, work_settings: WorkSettings
+    context: Context, task: Task, candidate_id: str, work_settings: WorkSettings, excuses: Excuses
 ) -> Landed:
-    """Land a race's candidate on the user's current branch, retesting it if that has moved."""
+    """Land a race's candidate on the user's current branch, after its slow tests.
+
+    The other tests run again if that branch has moved.
+    """
     if is_forge_task(context.space.refresh_view(), task.id):
         raise WaggleError(
             "not_allowed",
@@ -308,6 +310,22 @@ def land_race_candidate(
             "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
     before = commits.resolve_head_commit(repository)
+    if before == task.body.base:
+        work_settings = replace(work_settings, tests=work_settings.slow_tests)
+
+    def run_tests(settings: WorkSettings, prefix: BranchPrefix) -> TreeCheck:
+        check = _run_and_record_tests(context, settings, prefix)
+        # A race excuses no failure by itself, because fixing it may be the task.
+        failing = [name for name in check.failing if not excuses.is_listed(name)]
+        if failing and settings.slow_tests:
+            raise WaggleError(
+                "failed",
+                f"{format_failing(failing)} with the winner",
+                f"`waggle apply {shorten_id(candidate_id)}` copies it into your working tree. To "
+                "excuse a test that failed before, commit it to `known_failures` in .waggle.toml.",
+            )
+        return check
+
     tip = landing_plan.merge_race_candidate(
         context.space,
         repository,
@@ -315,7 +333,7 @@ def land_race_candidate(
         race_base=task.body.base,
         head=before,
         settings=work_settings,
-        run_tests=partial(_run_and_record_tests, context),
+        run_tests=run_tests,
     )
     name = ref.removeprefix("refs/heads/")
     commit = _land_commits_on_target(

@@ -15,32 +15,8 @@ from waggle.space import Draft
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
-from waggle.workqueue import policy, saved_settings, target
 from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.target import WorkSettings
-
-
-def load_or_create_work_settings(context: Context) -> WorkSettings:
-    """Return the settings of the last local worker, or derive and save the project's defaults."""
-    repository = context.repository
-    settings = target.load_settings(repository.store_dir)
-    if settings is None:
-        commit = target.fetch_target_branch(repository, "", context.environ).commit
-        resolved = resolve_test_config(context, WorkSettings(), commit, detect_in="").settings
-        settings = saved_settings.save_resolved_settings(
-            repository, WorkSettings(added_setup=""), resolved
-        )
-    return settings
-
-
-def load_queue_settings(context: Context) -> tuple[WorkSettings, str]:
-    """Return the queue's settings with what the target requires now, and the target's commit."""
-    settings = load_or_create_work_settings(context)
-    commit = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
-    required = policy.read_policy(context.repository, commit).policy
-    return saved_settings.add_requirements(
-        settings, required, context.make_command_portable
-    ), commit
 
 
 def build_tests(

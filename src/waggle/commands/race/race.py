@@ -238,7 +238,9 @@ def _land_winner(
             results=settings.report_globs,
         )
         try:
-            landed = land_race_candidate(context, task, result.winner.id, work_settings)
+            landed = land_race_candidate(
+                context, task, result.winner.id, work_settings, settings.excuses
+            )
             return msgspec.structs.replace(result, landed=landed.commit, pending_slow_tests=())
         except WaggleError as error:
             reason = f"{error.message}. {error.next_step}"

@@ -12,10 +12,14 @@ from waggle.agents.orchestration import get_race_dir
 from waggle.agents.race_status import IN_PROGRESS_MARKER
 from waggle.agents.submission import Publish
 from waggle.commands.context import Context
-from waggle.commands.landing.suites import build_tests, load_queue_settings
+from waggle.commands.landing.suites import build_tests
 from waggle.commands.race.launch import RaceEnvironment, build_race_environment, run_race
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.test_config import resolve_test_config, reuse_saved_options
+from waggle.commands.test_config import (
+    load_queue_settings,
+    resolve_test_config,
+    reuse_saved_options,
+)
 from waggle.errors import WaggleError
 from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run
