@@ -23,16 +23,16 @@ def database_port() -> Iterator[int]:
 def commit_service_test(workspace: Workspace, port: int, policy: str = "") -> str:
     """Commit `policy`, and a test that needs the port and `SECRET`. Return the test's command."""
     script = (
-        f"import os, socket\nsocket.create_connection(('127.0.0.1', {port})).close()\n"
+        f"import calc, os, socket\nsocket.create_connection(('127.0.0.1', {port})).close()\n"
         "assert os.environ['SHOP_TOKEN']\n"
     )
     workspace.commit({"tests/service.py": script, POLICY_FILE: policy})
-    return f"{PYTHON} tests/service.py"
+    return f"PYTHONPATH=. {PYTHON} tests/service.py"
 
 
 def test_a_race_uses_the_committed_settings(workspace: Workspace, database_port: int) -> None:
     service = commit_service_test(workspace, database_port)
-    tests = [TEST, service, "test -e built.tmp"]
+    tests = [f"test -e built.tmp && {TEST}", service]
     policy = f"tests = {tests!r}\nsetup = 'touch built.tmp'\nports = [{database_port}]\n"
     workspace.commit({POLICY_FILE: policy})
     workspace.write({POLICY_FILE: policy.replace("touch", "false")})
@@ -71,9 +71,9 @@ def test_a_race_excuses_only_listed_failures_of_slow_tests(workspace: Workspace)
     workspace.commit({POLICY_FILE: policy, "test_slow.py": slow})
     race = workspace.race("--agent", workspace.write_fixer(), "--land", status=EXIT_FAILED)
     assert "known_failures" in race.result["not_landed"]
-    workspace.commit({POLICY_FILE: f"{policy}known_failures = ['*test_it']\n"})
+    workspace.commit({POLICY_FILE: f"{policy}known_failures = ['*test_it*']\n"})
     resumed = workspace.waggle("race", "--resume", "--task", race.result["task"], "--land")
-    assert resumed.status == 0, resumed
+    assert resumed.status == 0, resumed.out
 
 
 def test_a_race_does_not_land_a_change_to_its_settings(workspace: Workspace) -> None:

@@ -31,6 +31,7 @@ from waggle.commands.results import choose, last_shown, lookup
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
 from waggle.commands.test_config import collect_test_options, warn_about_unused_settings
+from waggle.commands.test_detection import announce_unrun_checks
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import format_verdict
@@ -194,6 +195,8 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     warn_about_unused_settings(context)
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)
+    commands = (*task.body.tests, *config.settings.slow_commands)
+    announce_unrun_checks(context, commands, task.body.setup or config.settings.setup)
     try:
         running_race, touched = run_race(context, task, request, environment)
     except WaggleError as error:

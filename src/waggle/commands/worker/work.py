@@ -23,6 +23,7 @@ from waggle.commands.landing.output import BranchShape, build_branch_model, form
 from waggle.commands.members.enroll import enroll_or_ensure_store, sync_and_check_invitation
 from waggle.commands.operation import operation
 from waggle.commands.test_config import build_environment, resolve_test_config
+from waggle.commands.test_detection import announce_unrun_checks
 from waggle.commands.worker.config import (
     WorkRequest,
     build_work_settings,
@@ -287,6 +288,7 @@ async def _run_worker(
         **_build_reservation_callbacks(context, worker_factory.by.name),
     )
     config = worker_factory.build_config(loaded_policy, effective_policy, onto)
+    announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
     worker = Worker(worker_context, config, onto)
     has_remote = target.choose_remote(open_common_git(context.repository)) is not None
     shutdown = Shutdown(
