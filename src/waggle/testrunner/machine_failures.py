@@ -18,10 +18,9 @@ from waggle.sandbox import ports, withheld
 from waggle.sandbox.host_tools import is_within
 from waggle.testrunner import environment_errors
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runner import OUTPUT_LINES_MAX, TestEnvironment, TestRun
-from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suite_runner import SuiteRunner, TestedTree, list_rerun_commands
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count, sanitize_line
 from waggle.worktree import commits
@@ -47,12 +46,8 @@ async def find_machine_failure(
     sign = await asyncio.to_thread(_find_sign, env, test_run, names)
     if (sign or test_run.failed_connections) and set(names) < outcomes.keys():
         # Other tests may log errors and try connections on purpose, so these have to run alone.
-        earlier = baseline.test_runs[: baseline.test_runs.index(test_run)]
-        builds = [
-            run.command for run in earlier if not (run.results or is_static_check(run.command))
-        ]
         alone = await suite_runner.run_tests_with_modified_files(
-            commit, "diagnose", None, sorted(names), (*builds, test_run.command)
+            commit, "diagnose", None, sorted(names), list_rerun_commands(baseline, test_run)
         )
         if alone.suite.failing.issuperset(names):
             test_run = alone.test_runs[-1]

@@ -216,13 +216,8 @@ class SuiteRunner:
         expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
         test_runs = list(first.test_runs)
         for index, test_run in enumerate(test_runs):
-            # An earlier command that reports no tests may be a build that this one needs.
-            builds = [
-                earlier.command
-                for earlier in test_runs[:index]
-                if earlier.results is None and not is_static_check(earlier.command)
-            ]
-            test_runs[index] = await self._confirm(commit, test_run, builds, expectation, scope)
+            commands = list_rerun_commands(first, test_run)
+            test_runs[index] = await self._confirm(commit, test_run, commands, expectation, scope)
         tested = _summarize_runs(test_runs)
         known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
         return tested
@@ -231,7 +226,7 @@ class SuiteRunner:
         self,
         commit: str,
         first: TestRun,
-        builds: Sequence[str],
+        commands: Sequence[str],
         expectation: flaky.Expectation,
         scope: Sequence[str],
     ) -> TestRun:
@@ -239,7 +234,7 @@ class SuiteRunner:
 
         async def rerun(only_tests: tuple[str, ...]) -> CommandResult:
             tested = await self.run_tests_with_modified_files(
-                commit, "rerun", None, only_tests or scope, (*builds, first.command)
+                commit, "rerun", None, only_tests or scope, commands
             )
             if not only_tests:
                 full_runs.append(tested.test_runs[-1])
@@ -336,6 +331,13 @@ class SuiteRunner:
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "ab") as file:
             file.write(msgspec.json.encode(row) + b"\n")
+
+
+def list_rerun_commands(tested: TestedTree, test_run: TestRun) -> list[str]:
+    """Return the command of `test_run`, after the earlier ones that may build what it needs."""
+    earlier = tested.test_runs[: tested.test_runs.index(test_run)]
+    builds = [run.command for run in earlier if not (run.results or is_static_check(run.command))]
+    return [*builds, test_run.command]
 
 
 def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTree:
