@@ -100,9 +100,7 @@ def install_reporters(
     reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = WITH_CANARIES
 ) -> dict[str, str]:
     """Install canary tests and reporters for all runners. Return the environment variables."""
-    variables = dict(
-        item for ecosystem in ECOSYSTEMS for item in getattr(ecosystem, "test_variables", ())
-    )
+    variables = dict(item for ecosystem in ECOSYSTEMS for item in ecosystem.test_variables)
     if mode == WITHOUT_REPORTERS:
         return variables
     variables |= {

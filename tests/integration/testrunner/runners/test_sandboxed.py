@@ -84,3 +84,13 @@ def test_playwright_reports_and_selects_browser_tests(tmp_path: Path) -> None:
     patched = host.commit({"e2e/cart.spec.js": patch + PLAYWRIGHT_PROJECT["e2e/cart.spec.js"]})
     alone, output = run_in_sandbox(host, policy, patched, command, failing)
     assert (alone.outcomes, alone.canaries_ok) == ({failing: "passed"}, False), output
+
+
+def test_reporters_are_found_when_the_users_tmp_is_mounted(tmp_path: Path) -> None:
+    host = Host(tmp_path, as_root=True)
+    commit = host.commit({"test_it.py": "def test_it(): pass\n"})
+    policy = SandboxPolicy(writable=("/tmp",))  # noqa: S108
+    results, output = run_in_sandbox(host, policy, commit, f"'{sys.executable}' -m pytest")
+    assert (results.outcomes, results.canaries_ok) == ({"test_it.py::test_it": "passed"}, True), (
+        output
+    )

@@ -168,6 +168,7 @@ class _Python(Ecosystem):
         needs_code=r"\b(?:Attribute|Import|ModuleNotFound|Name|UnboundLocal|Syntax|Indentation|Tab"
         r"|Type|Index|ZeroDivision|Recursion|NotImplemented)Error\b",
         no_program=r"_execute_child[\s\S]{1,600}?No such file or directory: '([\w.-]+)'"
+        r"|No such file or directory: '([\w.-]+)'\s+\S*/subprocess\.py:\d"
         r"|error: command '([\w.-]+)' failed: No such file",
     )
     error_patterns = (
