@@ -115,7 +115,7 @@ class _Confirmation:
             return True
         if self._failed_alone:
             return False
-        was_cut_short = self._test_count < self._expectation.test_count  # as by `pytest -x`
+        was_cut_short = self._test_count < self._expectation.test_count  # the runner may bail out
         return was_cut_short or not (self._has_succeeded or self._list_failing())
 
     async def _rerun_alone(self, names: set[str]) -> None:
