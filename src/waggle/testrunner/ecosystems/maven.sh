@@ -3,11 +3,14 @@
 #
 # After a failed test, Maven skips the modules that depend on that module, even with --fail-at-end.
 # This makes it ignore failed tests instead, and then restores the exit status.
-PATH=${PATH##*"${EXAM_MAVEN%/*}/bin":} # Maven commands that a test starts are not part of the run
 case $0 in
-    */mvn) maven=mvn ;;
-    *) maven=$1 && shift ;;
+    */mvn) maven=mvn report_dir=${0%/bin/mvn} ;;
+    *) maven=$1 report_dir=${0%/*} && shift ;;
 esac
+# Take the shims off PATH, also for the Maven commands that a test starts.
+while [ "${PATH#*"$report_dir/bin:"}" != "$PATH" ]; do
+    PATH=${PATH%%"$report_dir/bin:"*}${PATH#*"$report_dir/bin:"}
+done
 case " $* " in
     # The command decides itself, prints nothing, or must not continue after a failure.
     *maven.test.failure.ignore* | *" -l "* | *" --log-file"* | *deploy* | *release:*)
@@ -20,7 +23,7 @@ case " $* " in
         -Dsurefire.failIfNoSpecifiedTests=false -DfailIfNoTests=false ;;
 esac
 
-log=$EXAM_MAVEN.$$
+log=$report_dir/maven.$$
 { "$maven" -Dmaven.test.failure.ignore=true "$@"; echo $? >"$log.status"; } | tee "$log"
 read -r status <"$log.status" || status=1
 failure='There (are test failures|was a timeout)|for the individual test results'

@@ -98,10 +98,11 @@ STOPS_EARLY = re.compile(
     r"| --?(?:bail|fail-?fast|stop-on-failure)(?![= ](?:0|false))\b"
     r"|\bcargo (?:test|nextest)\b(?!.*--no-fail-fast|.*--lib|.*--doc)"
     r"|\bgradlew?\b(?!.*--continue)|\bturbo\b(?!.*--continue)|\byarn workspaces run\b"
-    r"|\b(?:pnpm\b.* (?:-r|--recursive)|lerna run)\b(?!.*--no-bail)"
+    r"|\b(?:pnpm\b(?!.*--no-bail).* (?:-r|--recursive)|lerna run)\b(?!.*--no-bail)|/mvnw\b"
 )
 """A command that skips the remaining tests after a failure."""
-KEEPS_GOING = re.compile(r"--no-bail|--continue|--maxfail=0")
+KEEPS_GOING = re.compile(r"--no-bail|--continue|--maxfail=0|/mvnw\b")
+"""A test command that overrides that. Maven's wrapper keeps going unless a script calls it."""
 BAIL_SETTING = re.compile(r"""\bbail["']?\s*[:=]\s*(?:true|[1-9])""")
 BAIL_FILES = {
     tool: ("package.json", *(f"{stem}.{suffix}" for suffix in _CONFIG_SUFFIXES))

@@ -121,9 +121,8 @@ def _add_keep_going(project: Project, command: str, script: str) -> str:
         # The option cannot be passed on: `pnpm --no-bail test` exits with 0 if the script fails.
         before = "pnpm run pretest && " if hooks else ""
         return before + script.replace("pnpm", _build_pnpm_prefix(project), 1)
-    for program, option in (("turbo", "--continue"), ("lerna", "--no-bail")):
-        if re.search(rf"\b{program} (?!.*(?:[;&|]| -- |{option}))", script):
-            return f"{command}{' --' if command.startswith('npm') else ''} {option}"
+    if re.search(r"\bturbo (?!.*(?:[;&|]| -- |--continue))", script):
+        return f"{command}{' --' if command.startswith('npm') else ''} --continue"
     return command
 
 
