@@ -122,7 +122,7 @@ class QueueTests:
         warnings = [
             f"{command} already fails on the target and names no failing test, so no candidate is"
             " accepted unless it makes that command pass"
-            for command in sorted(self.baseline.failing - excused)
+            for command in sorted(self.baseline.failing - excused - self.baseline.failing_cases)
         ]
         warnings += self._blocker_warnings
         if excused:
