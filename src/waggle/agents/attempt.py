@@ -44,7 +44,6 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
 from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.messages import read_agent_message
@@ -67,7 +66,6 @@ class RaceOptions(Struct, frozen=True, kw_only=True):
     checkpoint_s: float = 5.0
     timeout_s: float = AGENT_TIMEOUT_S
     silence_s: float = SILENCE_TIMEOUT_S
-    test_timeout_s: float = DEFAULT_TEST_TIMEOUT_S
     chain_bytes_max: int = CHAIN_BYTES_MAX
     session: str | None = None
 

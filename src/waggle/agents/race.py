@@ -223,7 +223,8 @@ class Race:
         if hidden := judging.build_hidden_suite(suite, self.task):
             hidden_logs = f"{logs}{judging.HIDDEN_LOG_SUFFIX}"
             test_runs += (await hidden.run_baseline(base, logs=hidden_logs)).test_runs
-        if not tested.suite.failing:
+        is_empty = any(runner.parse_run_output(run).found_no_tests for run in tested.test_runs)
+        if not tested.suite.failing and not is_empty:
             warnings.append(
                 "the tests already pass without any change, so they can only show what an agent "
                 "breaks"

@@ -86,7 +86,6 @@ def run_race(
         checkpoint_s=request.checkpoint_every,
         timeout_s=config.agent_timeout_s,
         silence_s=request.silence_timeout,
-        test_timeout_s=config.settings.timeout_s,
         chain_bytes_max=request.max_size,
         session=context.environ.get("WAGGLE_SESSION"),
     )
