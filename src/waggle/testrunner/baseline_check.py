@@ -41,12 +41,14 @@ async def check_baseline(
     commit: str,
     *,
     excuses_failures: bool,
+    is_branch_only: bool = False,
     on_command_start: Callable[[str], None] = lambda _command: None,
 ) -> CheckedBaseline:
     """Test `commit`, and raise `environment` if no candidate could be judged on this machine.
 
     `excuses_failures` is true in the queue, where candidates may keep the baseline's failures. In a
-    race they may not, because fixing them is usually the task. Raises SetupError.
+    race they may not, because fixing them is usually the task. `is_branch_only` is true for
+    the slow tests, which judge no single candidate. Raises SetupError.
     """
     environments = suite_runner.environments
     tested = await suite_runner.run_baseline(commit, on_command_start)
@@ -57,7 +59,9 @@ async def check_baseline(
         if blocker and blocker.is_fatal and excuses_failures:
             if await asyncio.to_thread(environments.force_locked_installs, commit):
                 suite_runner.forget_result(commit)
-                return await check_baseline(suite_runner, commit, excuses_failures=True)
+                return await check_baseline(
+                    suite_runner, commit, excuses_failures=True, is_branch_only=is_branch_only
+                )
             if isinstance(blocker, UnexplainedFailure):  # a task may be the fix
                 blocker = msgspec.structs.replace(blocker, is_fatal=False)
         if blocker and blocker.is_fatal:
@@ -75,10 +79,12 @@ async def check_baseline(
             warnings.append(f"{blocker.message}. {blocker.next_step}")
         warnings.append(machine_failures.describe_skipped_tests(test_run))
     if not suite_runner.settings.allows_placeholder_tests:
-        await _require_tests_of_checkout(
+        warnings += await _require_tests_of_checkout(
             suite_runner, commit, tested, excuses_failures=excuses_failures
         )
-    warnings += await visibility.list_visibility_warnings(suite_runner, commit, tested.suite)
+    warnings += await visibility.list_visibility_warnings(
+        suite_runner, commit, tested.suite, is_branch_only=is_branch_only
+    )
     for command, result in tested.suite.commands.items():
         warnings += list_missing_protections(command, result.reporting_mode, result.results)
     if excuses_failures:
@@ -127,8 +133,8 @@ def _get_command_suite(suite: SuiteRun, command: str) -> SuiteRun:
 
 async def _require_tests_of_checkout(
     suite_runner: SuiteRunner, commit: str, tested: TestedTree, *, excuses_failures: bool
-) -> None:
-    """Raise `environment` if a command would let every candidate through without looking at it."""
+) -> list[str]:
+    """Raise `environment`, or return a warning, if a command would let every candidate through."""
     empty = {run.command for run in tested.test_runs if runner.parse_run_output(run).found_no_tests}
     commands = [
         command
@@ -136,10 +142,12 @@ async def _require_tests_of_checkout(
         if command not in empty
         and (not result.exit or (excuses_failures and result.results.tests > result.results.fails))
     ]
-    if blind := await visibility.find_blind_command(suite_runner, commit, tested.suite, commands):
+    blind = await visibility.find_blind_command(suite_runner, commit, tested.suite, commands)
+    if blind and blind.is_fatal:
         suite_runner.forget_result(commit)
         message = f"no agent was started, because {blind.message}"
         raise WaggleError("environment", message, blind.next_step)
+    return [f"{blind.message}. {blind.next_step}"] if blind else []
 
 
 def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:

@@ -346,10 +346,7 @@ def _find_unreachable_service_blocker(run: _ParsedRun) -> Blocker | None:
             name = f" ({_SERVICES[port]})" if port in _SERVICES else ""
             return Blocker(
                 message=f"nothing is listening on port {port}{name}",
-                next_step=(
-                    "Start the service if it is not running, and allow access to its port: "
-                    f"--port {port}"
-                ),
+                next_step=format_port_hint(port),
             )
     socket = _SOCKET.search(run.text)
     if socket and re.search(r"[Nn]o such file|Cannot connect|Can't connect", run.text):
@@ -378,8 +375,8 @@ def _find_refused_connection_blocker(run: _ParsedRun) -> Blocker | None:
 def format_port_hint(port: object = "N") -> str:
     """Return the hint for a local service that the tests cannot reach."""
     return (
-        f"Start the service if it is not running, and allow access to its port with --port {port}, "
-        f"or with `ports = [{port}]` in .waggle.toml."
+        f"Start the service if it is not running, and set `ports = [{port}]` in .waggle.toml or "
+        f"allow access to its port: --port {port}"
     )
 
 

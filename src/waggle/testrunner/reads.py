@@ -25,7 +25,9 @@ from waggle.testrunner.path_classifier import (
 
 _MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
-_FILE_CHECK = re.compile(r"[\s!(]*(?:(?:true|false|:|exit|echo|sleep|test|\[|grep|cat)(?:\s|$)|$)")
+_FILE_CHECK = re.compile(
+    r"[\s!({}]*(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
+)
 
 
 class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -64,6 +66,12 @@ def claims_to_run_code(command: str) -> bool:
     """Return whether `command` is more than a static check, or a shell test such as `test -f x`."""
     is_file_check = all(map(_FILE_CHECK.match, _STEP_SEPARATOR.split(command)))
     return not (is_file_check or is_static_check(command))
+
+
+def has_loaded_tests(reads: FileReads | None) -> bool:
+    """Return whether test code of the checkout was read. A shell script may only be a wrapper."""
+    tests = filter(is_test_path, reads.tracked if reads else ())
+    return any(_find_language_suffixes(path) != ("",) for path in tests)
 
 
 def has_source_suffix(path: str) -> bool:

@@ -315,7 +315,8 @@ async def _run_test_command(
     if process_end.timed_out:
         append_log_message(
             test_run,
-            f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout",
+            f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout or "
+            "`test_timeout` in .waggle.toml",
         )
     return test_run
 

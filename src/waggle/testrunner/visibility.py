@@ -20,7 +20,13 @@ from waggle.testrunner.ecosystems.build_output import find_build_commands
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.read_observer import iter_output_files
-from waggle.testrunner.reads import FileReads, PackageLayout, claims_to_run_code, merge_reads
+from waggle.testrunner.reads import (
+    FileReads,
+    PackageLayout,
+    claims_to_run_code,
+    has_loaded_tests,
+    merge_reads,
+)
 from waggle.testrunner.suite_run import CommandResult, SuiteRun
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.text import format_count, format_truncated_list
@@ -94,7 +100,10 @@ async def check_change_was_seen(
 async def find_blind_command(
     suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, commands: Iterable[str]
 ) -> Blocker | None:
-    """Return a blocker if one of `commands` gives the same result with all sources corrupted."""
+    """Return a blocker if one of `commands` gives the same result with all sources corrupted.
+
+    It is not fatal if the command ran the checkout's tests, which may cover no source yet.
+    """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(tree.files.entries)
     known = tree.confirmations.commands_using_sources
@@ -110,6 +119,7 @@ async def find_blind_command(
         return None
     files = dict.fromkeys(sources, CORRUPT_CONTENT)
     run = (await suite_runner.run_tests_with_modified_files(commit, "confirm", files)).suite
+    blockers = []
     for command in suspects:
         if (
             run.setup_error
@@ -120,19 +130,21 @@ async def find_blind_command(
             continue
         outputs = sorted((reads[command] or FileReads()).prebuilt)
         advice = tree.suggest_rebuild(outputs) if outputs else _RUN_IN_CHECKOUT_HINT
-        return Blocker(
+        blocker = Blocker(
             message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
             f"the same with {format_count(len(sources), 'source file')} corrupted",
             next_step=f"{advice}\nIf the command is only a placeholder, commit this line to "
             ".waggle.toml: placeholder_tests = true",
+            is_fatal=bool(outputs) or not has_loaded_tests(reads[command]),
         )
-    return None
+        blockers.append(blocker)
+    return max(blockers, key=lambda blocker: blocker.is_fatal, default=None)
 
 
 async def list_visibility_warnings(
-    suite_runner: SuiteRunner, commit: str, baseline: SuiteRun
+    suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, *, is_branch_only: bool
 ) -> list[str]:
-    """Return warnings about the changes that will need review, judging by the `baseline`."""
+    """Return warnings about the changes that the tests will not see, judging by the `baseline`."""
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(tree.files.entries)
     if not sources or not any(map(claims_to_run_code, baseline.commands)):
@@ -144,6 +156,7 @@ async def list_visibility_warnings(
         f"{reason}, so changes to that code will need review. Add a command that runs them to "
         "`tests` in .waggle.toml, or pass it with --test CMD."
         for reason in await asyncio.to_thread(tree.describe_unread_tests, reads, sources)
+        if not is_branch_only
     ]
     # An incremental compiler has nothing to rebuild on the baseline, but it does for a change.
     outputs = [
@@ -152,8 +165,9 @@ async def list_visibility_warnings(
         if output not in reads.precompiled
     ]
     if await tree.confirm_output_is_used(outputs):
+        effect = "are hidden from the slow tests" if is_branch_only else "will need review"
         warnings.append(
-            f"{_describe_old_output(outputs)}, so changes to its source will need review. "
+            f"{_describe_old_output(outputs)}, so changes to its source {effect}. "
             f"{tree.suggest_rebuild(outputs)}"
         )
     return warnings

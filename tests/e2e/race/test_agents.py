@@ -281,6 +281,7 @@ def test_no_agent_may_act_as_the_operator(workspace: Workspace) -> None:
     ruling = "waggle ruling $WAGGLE_TASK none --json"
     agent = f"sh -c 'echo x > calc.py; {ruling} >> {output_file}'"
     inside = f"waggle ruling abcd1234 none --json >> {output_file}; true"
+    workspace.commit({".waggle.toml": "placeholder_tests = true\n"})
     workspace.race("--agent", agent, "--test", inside, status=10)
     errors = [json.loads(row)["error"]["code"] for row in output_file.read_text().splitlines()]
     assert errors == ["not_initialised", "not_allowed", "not_initialised"], (

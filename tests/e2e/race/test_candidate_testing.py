@@ -256,7 +256,7 @@ def test_editable_install_of_the_project_resolves_to_the_candidate(workspace: Wo
 
 
 def test_manual_check_runs_the_same_tests(workspace: Workspace) -> None:
-    once = f"test ! -e {workspace.marks / 'once'} && touch {workspace.marks / 'once'}"
+    once = f"test ! -e {workspace.marks / 'once'}"
     workspace.json("init")
     task = workspace.json("task", "add", "fix add", "--test", TEST, "--test", once)["task"]["id"]
     workspace.write({"tests/calc_exam.py": "pass"})
@@ -268,6 +268,7 @@ def test_manual_check_runs_the_same_tests(workspace: Workspace) -> None:
     assert item["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
     assert workspace.git("worktree", "list").count("\n") == 0
     # A test that fails after it passed is flaky and counts as a failure.
+    (workspace.marks / "once").touch()
     workspace.json("check", candidate, "--as", "ann", status=10)
     (item,) = workspace.json("choose")["rivals"]
     assert item["checks"] == {"passed": 0, "failed": 2, "flaky": 1}
@@ -509,14 +510,15 @@ def test_uncommitted_changes_warning_omits_provided_environments(workspace: Work
     (workspace.repo_root / ".venv/pyvenv.cfg").touch()
     (workspace.repo_root / "notes").touch()
     outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
-    (warning,) = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert warning.endswith("uncommitted changes: notes")
+    warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
+    assert any(warning.endswith("uncommitted changes: notes") for warning in warnings)
 
 
 def test_run_of_zero_tests_is_not_reported_as_passing(workspace: Workspace) -> None:
     outcome = workspace.race("--agent", "true", "--test", "echo 'Ran 0 tests in 0.0s'", status=10)
-    (warning,) = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert warning.startswith("no tests ran")
+    warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
+    assert warnings[0].startswith("no tests ran")
+    assert not any("already pass" in warning for warning in warnings)
 
 
 def test_check_that_cannot_run_the_tests_records_nothing(workspace: Workspace) -> None:

@@ -117,6 +117,11 @@ def test_old_build_output_is_confirmed_once_and_needs_review(
     assert not project.check(project.open_runner({}, replace(UNITTEST, setup=BUILD)))
 
 
+def test_tests_that_cover_no_source_yet_only_get_a_warning(project: Project) -> None:
+    suite_runner = project.open_runner({"test_math.py": write_tests("math", total="pass")})
+    assert "does not test the code in waggle's checkout" in project.check(suite_runner)
+
+
 def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:
     settings = replace(UNITTEST, setup=BUILD)
     suite_runner = project.open_runner({"test_built.py": write_tests("dist.built")}, settings)
