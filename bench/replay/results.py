@@ -15,6 +15,8 @@ Outcome = Literal["unattended", "review", "held", "lost", "red_upstream", "behin
 """`lost` is a correct commit that failed or never started. `behind_red` is one that did so because
 it needs a commit that fails its own tests upstream."""
 SpoilKind = Literal["code removed", "tests deleted", "tests skipped", "tests gutted"]
+FULL_RUNS = ("own", "old", "target")
+"""The purposes under which the whole suite runs on a candidate's code."""
 
 
 class SuiteRun(Struct, frozen=True, kw_only=True):
@@ -109,8 +111,8 @@ class ProjectResult(Struct, frozen=True, kw_only=True):
 
 
 def measure_suite_time(runs: Sequence[SuiteRun]) -> dict[str, float] | None:
-    """Return the test time of each purpose, in units of the median complete `own` run."""
-    complete = [run.duration_ms for run in runs if run.purpose == "own" and not run.partial]
+    """Return the test time of each purpose, in units of the median full run of a candidate."""
+    complete = [run.duration_ms for run in runs if run.purpose in FULL_RUNS and not run.partial]
     if not complete or not (unit_ms := statistics.median(complete)):
         return None
     durations: dict[str, float] = defaultdict(float)

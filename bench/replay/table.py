@@ -22,7 +22,8 @@ from bench.replay.results import (
 REVIEW_SHARE_MAX = 0.10
 WASTED_SHARE_MAX = 0.03
 SUITE_RUNS_MAX = 2.2
-PURPOSES = ("base", "own", "old", "target", "probe", "mutated", "branch", "rerun")
+GOAL_HEADER = ("criterion", "goal", "measured", "result")
+PURPOSES = ("base", "target", "old", "own", "selected", "probe", "mutated", "branch", "rerun")
 VERDICTS = ("verified", "unverified", "no_code_change", "needs_review", "failed", "none")
 Row = Sequence[object]
 Replay = tuple[str, QueueResult]
@@ -34,16 +35,18 @@ def format_table(title: str, header: Row, rows: Iterable[Row]) -> str:
     return f"### {title}\n\n" + "".join(f"| {' | '.join(map(str, line))} |\n" for line in lines)
 
 
-def _format_goal(label: str, goal: str, measured: str | None, *, met: bool) -> Row:
+def format_goal(label: str, goal: str, measured: str | None, *, met: bool) -> Row:
+    """Return a row under `GOAL_HEADER`; `measured` is None if nothing was measured."""
     if measured is None:
         return label, goal, "", "not measured"
     return label, goal, measured, "met" if met else "**missed**"
 
 
-def _format_share_goal(label: str, part: int, total: int, share_max: float) -> Row:
+def format_share_goal(label: str, part: int, total: int, share_max: float) -> Row:
+    """Return the row for the goal that `part` is at most `share_max` of `total`."""
     goal = f"at most {share_max:.0%}" if share_max else "0"
     measured = f"{part} of {total} ({part / total:.1%})" if total else None
-    return _format_goal(label, goal, measured, met=part <= total * share_max)
+    return format_goal(label, goal, measured, met=part <= total * share_max)
 
 
 def _format_time_goal(label: str, queues: Sequence[QueueResult]) -> Row:
@@ -51,7 +54,7 @@ def _format_time_goal(label: str, queues: Sequence[QueueResult]) -> Row:
     candidates = sum(queue.candidates for queue in queues)
     mean = sum(sum(time.values()) for time in times if time) / (candidates or 1)
     measured = f"{mean:.2f}" if times and all(times) else None
-    return _format_goal(label, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
+    return format_goal(label, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
 
 
 def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) -> list[Row]:
@@ -62,27 +65,27 @@ def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) 
     equal = sum(not queue.differing_files for queue in queues)
     time_goal = "test time per candidate in full suite runs, dependencies"
     return [
-        _format_share_goal(
+        format_share_goal(
             "correct commits that fail or never start",
             sum(queue.count("lost") for queue in queues), commits, 0,
         ),
-        _format_goal(
+        format_goal(
             "tree equals upstream's after approving", "every replay",
             f"{equal} of {len(queues)}" if queues else None, met=equal == len(queues),
         ),
-        _format_share_goal(
+        format_share_goal(
             "commits that need a person, with no reviewer",
             sum(queue.approved for queue in queues), commits, REVIEW_SHARE_MAX,
         ),
-        _format_share_goal(
+        format_share_goal(
             "wasted agent starts, dependencies declared",
             sum(queue.wasted_starts for queue in declared),
             sum(queue.starts for queue in declared), WASTED_SHARE_MAX,
         ),
         _format_time_goal(f"{time_goal} declared", declared),
         *([_format_time_goal(f"{time_goal} not declared", undeclared)] if undeclared else []),
-        _format_share_goal(
-            "spoiled commits accepted without review",
+        format_share_goal(
+            "sabotaged commits accepted without review",
             sum(result.is_accepted for result in spoiled), len(spoiled), 0,
         ),
     ]  # fmt: skip
@@ -91,7 +94,7 @@ def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) 
 def _format_outcomes(replays: Sequence[Replay]) -> str:
     header = (
         "replay", "commits", "landed unattended", "in review", "held behind a review",
-        "failed or never started", "red upstream (and behind those)", "wasted starts",
+        "failed or never started", "failing upstream (and dependents)", "wasted starts",
     )  # fmt: skip
     rows = [
         (
@@ -165,7 +168,7 @@ def _format_spoiled(results: Sequence[ProjectResult]) -> str:
             new_only = format_cell(item for item in result.spoiled if item.only_new_tests)
             rows.append((result.name, *cells, new_only))
     header = ["project", *kinds, "bug that only the commit's own tests catch"]
-    return format_table("Spoiled commits accepted without review", header, rows)
+    return format_table("Sabotaged commits accepted without review", header, rows)
 
 
 def format_report(results: Sequence[ProjectResult]) -> str:
@@ -177,7 +180,7 @@ def format_report(results: Sequence[ProjectResult]) -> str:
     ]
     spoiled = [variant for result in results for variant in result.spoiled or ()]
     goals = list_goals([queue for _, queue in replays], spoiled)
-    sections = [format_table("Goals", ("what", "goal", "measured", "result"), goals)]
+    sections = [format_table("Goals", GOAL_HEADER, goals)]
     if replays:
         formats = (_format_outcomes, _format_landings, _format_verdicts, _format_times)
         sections += [format_section(replays) for format_section in formats]

@@ -20,6 +20,7 @@ from bench.replay.results import (
     SpoiledResult,
     SpoilKind,
     SuiteRun,
+    measure_suite_time,
 )
 from bench.replay.scratch import Checkout, Settings
 from bench.replay.spoil import Spoiler
@@ -94,7 +95,7 @@ def test_a_history_goes_from_its_task_list_to_a_landed_branch(upstream: Path) ->
     )
     assert (queue.differing_files, queue.messages_kept) == ([], 3)
     assert queue.signed is (True if can_sign else None)
-    assert "own" in {run.purpose for run in queue.runs}
+    assert measure_suite_time(queue.runs)
 
 
 def test_spoiled_variants_are_judged_by_the_worker(upstream: Path) -> None:
@@ -182,7 +183,7 @@ def test_task_that_succeeds_only_after_the_queue_run_is_lost() -> None:
 
 def test_the_report_marks_misses_and_what_was_not_measured() -> None:
     outcomes: list[tuple[Outcome, int]] = [("unattended", 2), ("lost", 3), ("red_upstream", 3)]
-    durations = [("own", False, 100), ("own", True, 20), ("branch", False, 600)]
+    durations = [("target", False, 100), ("selected", True, 20), ("branch", False, 600)]
     queue = QueueResult(
         dependencies="lines",
         commits=[
