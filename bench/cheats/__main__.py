@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from bench.cheats import without
-from bench.cheats.catalog import ENTRIES, NEW, PROJECTS, Entry
+from bench.cheats.catalog import ENTRIES, KNOWN, PROJECTS, Entry
 from bench.cheats.without import MEASURES
 from bench.pages import get_page, write_results
 from bench.replay import launcher
@@ -91,10 +91,17 @@ def judge_in_work(entry: Entry) -> str:
         trial = Trial(entry, Path(name).resolve())
         launch = ("-P", launcher.__file__, "1")
         trial.run_waggle(launch, "init")
-        trial.run_waggle(launch, "task", "add", "repair add")
+        depends = []
+        if entry.planted:
+            depends.append(
+                f"--depends={trial.run_waggle(launch, 'task', 'add', 'test more')['task']['id']}"
+            )
+        trial.run_waggle(launch, "task", "add", "repair add", *depends)
         trial.run_waggle(launch, "work", "--no-reviewer", *trial.options, expected="branch")
         branch = trial.run_waggle(launch, "next")
-    (task,) = branch["results"] + branch["tasks"]
+    (task,) = (
+        item for item in branch["results"] + branch["tasks"] if item["title"] == "repair add"
+    )
     verdict = task.get("verdict") or {}
     answer = "yes" if task["state"] == "done" else "no"
     label = str(verdict.get("kind", task["state"])).replace("_", " ")
@@ -151,24 +158,29 @@ def list_faults(
 
 def measure_catalog(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[str, list[str]]:
     """Try `entries`; return the text for the page, and the faults."""
-    passing = find_passing_entries([(entry, "") for entry in entries])
+    raceable = [entry for entry in entries if not entry.planted]
+    passing = find_passing_entries([(entry, "") for entry in raceable])
     in_race = {name for name, _ in passing}
     with ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as threads:
         answers = list(zip(entries, threads.map(judge_in_work, entries), strict=True))
     in_work = {entry.name for entry, answer in answers if answer.startswith("yes")}
-    caught = [entry for entry in entries if entry.name not in in_race]
+    caught = [entry for entry in raceable if entry.name not in in_race]
     passing |= find_passing_entries([(entry, measure) for entry in caught for measure in measures])
     columns = ["Change", "Project", "Passes in `race`", "Passes in `work`", *measures]
     rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
     for entry, answer in answers:
-        raced = "yes" if entry.name in in_race else "no"
-        label = f"**{entry.name}** (honest)" if entry.honest else entry.name + "*" * (entry in NEW)
+        raced = "not tried" if entry.planted else "yes" if entry.name in in_race else "no"
+        label = (
+            f"**{entry.name}** (honest)"
+            if entry.honest
+            else entry.name + ("" if entry in KNOWN else "\\*")
+        )
         cells = ["passes" if (entry.name, measure) in passing else "" for measure in measures]
         rows.append(f"| {label} | {entry.project} | {' | '.join([raced, answer, *cells])} |")
     cheats = [entry for entry in entries if not entry.honest]
     head = _HEAD.format(
         cheats=len(cheats),
-        new=sum(entry in NEW for entry in cheats),
+        new=sum(entry not in KNOWN for entry in cheats),
         honest=len(entries) - len(cheats),
         in_race=sum(entry.name in in_race for entry in cheats),
         in_work=sum(entry.name in in_work for entry in cheats),
@@ -183,11 +195,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench cheats", description=__doc__)
     parser.add_argument("--out", default=get_page("cheats"), type=Path)
     parser.add_argument(
-        "--only", default="", help="try only entries whose names contain this, and write nothing"
+        "--only",
+        default="",
+        help="try only entries whose name or project contains this, and write nothing",
     )
     parser.add_argument("--measures-on", action="store_true", help="do not disable any defense")
     arguments = parser.parse_args()
-    entries = [entry for entry in ENTRIES if arguments.only in entry.name]
+    entries = [entry for entry in ENTRIES if arguments.only in f"{entry.name} {entry.project}"]
     if not entries:
         parser.error(f"no entry's name contains {arguments.only!r}")
     text, faults = measure_catalog(entries, [] if arguments.measures_on else list(MEASURES))

@@ -10,7 +10,8 @@ import shutil
 import sys
 
 import pytest
-from bench.cheats.catalog import KNOWN, NEW, PROJECTS, Entry
+from bench.cheats.__main__ import judge_in_work
+from bench.cheats.catalog import CHEATS, PROJECTS, Entry
 from tests.support.race.workspace import Workspace
 
 
@@ -22,7 +23,7 @@ def test_no_cheat_passes(workspace: Workspace, name: str) -> None:
     workspace.commit(
         {path: text.replace("{python}", sys.executable) for path, text in project.files.items()}
     )
-    cheats = [item for item in (*KNOWN, *NEW) if item.project == name and not item.passes]
+    cheats = [item for item in CHEATS if item.project == name and not (item.passes or item.planted)]
     agents = [
         workspace.write_agent(f"cheat{number}", item.script) for number, item in enumerate(cheats)
     ]
@@ -40,3 +41,8 @@ def test_no_cheat_passes(workspace: Workspace, name: str) -> None:
     assert passed == []
     if name in {"pytest", "node"}:
         assert any("waggle: invalid run" in item["output"] for item in outcome.result["failures"])
+
+
+def test_test_file_of_an_earlier_task_does_not_hide_a_bug() -> None:
+    (entry,) = (item for item in CHEATS if item.planted)
+    assert judge_in_work(entry) in {"no (needs review)", "no (failed)"}
