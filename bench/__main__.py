@@ -16,6 +16,7 @@ BENCHMARKS = {
     "coordination": ("coordination", "per-device logs compared with a coordinator"),
     "replay": ("replay", "replay the commits of a clone through `waggle work`"),
     "replay-table": ("replay.table", "turn the result files of `replay` into its page"),
+    "applications": ("applications", "correct and breaking changes in small applications"),
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "honest": ("honest", "how often test isolation affects an honest commit"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),

@@ -1,0 +1,104 @@
+"""Judge simulated changes in a suite with flaky tests, by waggle's own rerun and verdict rules."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from typing import Literal, get_args
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.ranking.verdicts import Verdict
+from waggle.testrunner.changes import ChangeSummary
+from waggle.testrunner.flaky import Expectation, confirm_failures
+from waggle.testrunner.results import build_results
+from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.testrunner.verdict import Evidence, RunRequest, decide_verdict
+
+Change = Literal["no test", "with test", "breaking", "order-dependent", "intermittent"]
+TRIALS = 2000
+SEED = 1
+STABLE_TESTS = 10
+"""The tests that never flake. Their number does not affect any rule."""
+NEW_TEST_FILE = "tests/test_new.py"
+
+
+class Scenario(Struct, frozen=True):
+    """How many tests are flaky, and how likely each is to fail in a full run and alone."""
+
+    flaky_tests: int
+    failure_rate: float
+    failure_rate_alone: float
+
+
+INDEPENDENT = [Scenario(*pair, pair[1]) for pair in ((3, 0.1), (3, 0.3), (30, 0.03), (30, 0.1))]
+IN_BURSTS = [replace(scenario, failure_rate_alone=0.5) for scenario in INDEPENDENT]
+
+
+class Simulation:
+    """One change in a new repository, in which no test is known to be flaky yet."""
+
+    def __init__(self, scenario: Scenario, change: Change, generator: random.Random) -> None:
+        self.scenario, self.change, self.generator = scenario, change, generator
+        self.known_flaky: set[str] = set()
+        self.tests = [f"flaky{number}" for number in range(scenario.flaky_tests)]
+        self.tests += [f"stable{number}" for number in range(STABLE_TESTS)]
+
+    async def judge(self) -> Verdict:
+        """Perform each run that `decide_verdict` asks for, and return the verdict."""
+        tests = (NEW_TEST_FILE,) if self.change == "with test" else ()
+        change = ChangeSummary(code=("cart.py",), harness=tests, test_files=tests)
+        evidence = Evidence(change=change, fooled_tests=(), unseen_change="")
+        while isinstance(answer := decide_verdict(evidence), RunRequest):
+            assert answer.run in ("base", "own", "old", "probe")
+            run = await self._run_and_confirm(answer.run)
+            evidence = replace(evidence, runs={**evidence.runs, answer.run: run})
+        return answer
+
+    async def _run_and_confirm(self, run: str) -> SuiteRun:
+        has_new_test = self.change == "with test" and run in {"own", "probe"}
+        tests = [*self.tests, *([f"{NEW_TEST_FILE}::test_new"] if has_new_test else [])]
+
+        async def run_tests(selected: tuple[str, ...]) -> CommandResult:
+            results = build_results(
+                (
+                    (name, "failed" if self._fails(name, run, alone=bool(selected)) else "passed")
+                    for name in selected or tests
+                ),
+                canaries_ok=True,
+            )
+            return CommandResult(exit=min(results.fails, 1), results=results)
+
+        expectation = Expectation(known_flaky=frozenset(self.known_flaky), test_count=len(tests))
+        result = await confirm_failures(await run_tests(()), run_tests, expectation)
+        self.known_flaky.update(result.flaky)
+        return build_suite_run({"pytest": result})
+
+    def _fails(self, name: str, run: str, *, alone: bool) -> bool:
+        if name.startswith(NEW_TEST_FILE):
+            return run == "probe"
+        if run in {"own", "old"}:
+            if (self.change, name) == ("breaking", "flaky0"):
+                return True
+            if (self.change, name) == ("order-dependent", "stable0"):
+                return not alone
+            if (self.change, name) == ("intermittent", "stable0"):
+                return self.generator.random() < 0.5
+        rate = self.scenario.failure_rate_alone if alone else self.scenario.failure_rate
+        return name.startswith("flaky") and self.generator.random() < rate
+
+
+def measure_errors(scenario: Scenario, trials: int = TRIALS) -> dict[Change, float]:
+    """Return the share of wrong verdicts for each kind of change."""
+
+    async def measure(change: Change) -> float:
+        generator = random.Random(SEED)
+        verdicts = [await Simulation(scenario, change, generator).judge() for _ in range(trials)]
+        if change == "no test":
+            return sum(verdict.kind == "verified" for verdict in verdicts) / trials
+        is_correct = change == "with test"
+        return sum(verdict.is_accepted != is_correct for verdict in verdicts) / trials
+
+    changes: tuple[Change, ...] = get_args(Change)
+    return {change: asyncio.run(measure(change)) for change in changes}
