@@ -15,7 +15,6 @@ from msgspec import Struct, field
 
 from waggle.space import LocalSpace
 from waggle.testrunner import reporting, results
-from waggle.testrunner.output_parser import TestOutput
 from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestComparison, TestResults
@@ -26,6 +25,7 @@ from waggle.testrunner.runner import (
     TestPlan,
     TestRun,
     append_log_message,
+    parse_run_output,
     run_tests,
 )
 from waggle.testrunner.suite_run import CommandResult
@@ -48,6 +48,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     """Whether its runner found no test to run."""
     reads: FileReads | None = None
     flaky: tuple[str, ...] = ()
+    passed_alone: tuple[str, ...] = ()
     timed_out: bool = False
     format: int = 1
 
@@ -60,6 +61,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
             reporting_mode=self.reporting_mode,
             reads=(self.reads,),
             flaky=self.flaky,
+            passed_alone=self.passed_alone,
         )
 
 
@@ -148,9 +150,10 @@ def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) ->
             exit=test_run.ended.exit,
             reporting_mode=test_run.reporting_mode,
             results=test_run.results,
-            found_no_tests=_found_no_tests(test_run),
+            found_no_tests=parse_run_output(test_run).found_no_tests,
             reads=test_run.reads,
             flaky=test_run.flaky,
+            passed_alone=test_run.passed_alone,
             timed_out=test_run.ended.timed_out,
             format=_FORMAT,
         )
@@ -159,16 +162,6 @@ def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) ->
     write_private_file(
         space.get_run_path(task, _BASELINE_FILE), msgspec.json.encode(baseline).decode()
     )
-
-
-def _found_no_tests(test_run: TestRun) -> bool:
-    text = read_last_lines(test_run.log, OUTPUT_LINES_MAX)
-    return TestOutput(
-        command=test_run.command,
-        text=text,
-        results=test_run.results,
-        reporter_started=test_run.reporter_started,
-    ).found_no_tests
 
 
 def is_baseline_empty(space: LocalSpace, task: str) -> bool:

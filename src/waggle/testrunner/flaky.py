@@ -166,6 +166,7 @@ class _Confirmation:
     def _build_result(self) -> CommandResult:
         first, failing = self._first, self._list_failing()
         flaky = self._ever_failed - failing
+        first = replace(first, passed_alone=tuple(sorted(failing & self._passed_alone)))
         if not flaky:
             return first
         if first.results.outcomes:

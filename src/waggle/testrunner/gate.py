@@ -27,7 +27,7 @@ from waggle.testrunner.path_classifier import SOURCE_SUFFIXES
 from waggle.testrunner.protections import list_missing_protections
 from waggle.testrunner.recording import CHECKER
 from waggle.testrunner.runner import TestRun, append_log_message, find_run_blocker
-from waggle.testrunner.suite_run import SuiteRun, find_excusable_failures, find_new_failures
+from waggle.testrunner.suite_run import SuiteRun, find_expected_failures, find_new_failures
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 from waggle.testrunner.visibility import check_change_was_seen
@@ -198,7 +198,7 @@ class _GateRuns:
                     "Fix the setup command or the network, then repeat the command.",
                 )
             return tested
-        expected = _find_expected_failures(evidence)
+        expected = _list_excused_failures(evidence)
         if name in {"own", "old"} and (derived := await self._derive(commit, evidence, expected)):
             return derived
         tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"), expected)
@@ -265,7 +265,8 @@ class _GateRuns:
         tested = await runner.run_tests_with_modified_files(probe, "probe", None, files)
         if files and not tested.suite.count_tests():  # the runner objects, or they have no tests
             tested, files = await runner.run_tests_with_modified_files(probe, "probe"), ()
-        expected = Expectation(failures=evidence.runs["base"].failing, has_load_errors=True)
+        base = evidence.runs["base"]
+        expected = Expectation(failures=base.failing - base.passed_alone, has_load_errors=True)
         return await runner.drop_flaky_failures(probe, tested, expected, files)
 
     async def _check_mutated_tests(self, evidence: Evidence) -> MutationCheck | None:
@@ -342,11 +343,11 @@ async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: T
             )
 
 
-def _find_expected_failures(evidence: Evidence) -> frozenset[str]:
+def _list_excused_failures(evidence: Evidence) -> frozenset[str]:
     """Return the failures that do not count against the candidate."""
     base = evidence.runs["base"]
     required = (base.commands[name] for name in evidence.required_commands if name in base.commands)
-    return find_excusable_failures(base, evidence.excuses).difference(
+    return find_expected_failures(base, evidence.excuses).difference(
         *(result.results.failing for result in required)
     )
 

@@ -83,12 +83,12 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """The outcomes of its test cases, if any were reported."""
     flaky: tuple[str, ...] = ()
     """Flaky tests, which do not count against the candidate."""
+    passed_alone: tuple[str, ...] = ()
+    """The failing tests that passed when they were rerun on their own."""
     test_commit: TestCommit | None = None
     """The commit that was checked out."""
     reporter_started: bool = False
     """Whether a runner that reports every test case was started."""
-    marked_invalid: bool = False
-    """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
     reads: FileReads | None = None
     """The files that the command read, or None if that could not be observed."""
     failed_connections: int = 0

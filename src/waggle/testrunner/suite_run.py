@@ -28,6 +28,8 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     """The files that each run behind this result read; None where that could not be observed."""
     flaky: tuple[str, ...] = ()
     """The tests that failed and then passed. They count as passed."""
+    passed_alone: tuple[str, ...] = ()
+    """The failing tests that passed on their own. They depend on other tests, or are flaky."""
     has_flaky_exit: bool = False
     """Whether the command first failed as a whole, and this is the result of its second run."""
 
@@ -80,6 +82,11 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
         whole = (command for command, result in self.commands.items() if result.has_flaky_exit)
         tests = (name for result in self.commands.values() for name in result.flaky)
         return frozenset((*map(format_command_as_test_name, whole), *tests))
+
+    @property
+    def passed_alone(self) -> frozenset[str]:
+        """The failing tests that passed on their own."""
+        return frozenset().union(*(result.passed_alone for result in self.commands.values()))
 
     @property
     def not_run(self) -> frozenset[str]:
@@ -137,13 +144,23 @@ def find_excusable_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[s
     return listed | baseline.failing_cases if excuses.is_automatic else listed
 
 
+def find_expected_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[str]:
+    """Return the failures of `baseline` that are excused without a rerun.
+
+    A test that passed alone there is excused only if it still does.
+    """
+    doubtful = {name for name in baseline.passed_alone if not excuses.is_listed(name)}
+    return find_excusable_failures(baseline, excuses) - doubtful
+
+
 def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> frozenset[str]:
     """Return the tests that fail in `run` and that `baseline` does not excuse.
 
     Failures under new names are excused if at least as many of the baseline's failing tests are
     gone, because they may be the same tests, renamed.
     """
-    excused = find_excusable_failures(baseline, excuses)
+    excused = find_expected_failures(baseline, excuses)
+    excused |= find_excusable_failures(baseline, excuses) & run.passed_alone
     new_failures = run.failing - excused
     known_names = baseline.outcomes.keys() | set(map(format_command_as_test_name, run.commands))
     if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there
@@ -155,8 +172,9 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> fr
 
 
 def find_fixed_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
-    """Return the tests that fail in `baseline` and pass in `run` without being flaky."""
-    return frozenset(name for name in baseline.failing - run.flaky if _was_fixed(name, run))
+    """Return the tests that always fail in `baseline`, and pass in `run` without being flaky."""
+    names = baseline.failing - baseline.passed_alone - run.flaky
+    return frozenset(name for name in names if _was_fixed(name, run))
 
 
 def _was_fixed(name: str, run: SuiteRun) -> bool:

@@ -246,16 +246,18 @@ class SuiteRunner:
         result = await flaky.confirm_failures(_to_command_result(first), rerun, expectation)
         shown = full_runs[1] if result.has_flaky_exit else first
         names = build_suite_run({first.command: result}).flaky
-        if not names:
-            return first
-        runner.append_log_message(
-            shown, f"ignoring flaky failures: {format_test_names(sorted(names), len(names))}"
-        )
+        if names:
+            listed = format_test_names(sorted(names), len(names))
+            runner.append_log_message(shown, f"ignoring flaky failures: {listed}")
+        if result.passed_alone:
+            listed = format_test_names(result.passed_alone, len(result.passed_alone))
+            runner.append_log_message(shown, f"these pass alone, but not with the others: {listed}")
         return replace(
             shown,
             ended=replace(shown.ended, exit=result.exit),
             results=result.results if shown.results else None,
             flaky=tuple(sorted(names)),
+            passed_alone=result.passed_alone,
         )
 
     async def _run(self, plan: TestPlan, purpose: str, logs: str = "") -> TestedTree:
@@ -364,4 +366,5 @@ def _to_command_result(test_run: TestRun) -> CommandResult:
         reporting_mode=test_run.reporting_mode,
         reads=(test_run.reads,),
         flaky=test_run.flaky,
+        passed_alone=test_run.passed_alone,
     )

@@ -200,7 +200,7 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
         reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
         if evidence.missing_setup and evidence.lacks_installer:
             return _make_untested_verdict(f"could not be tested here: {reason}")
-        is_shared = not evidence.required_commands and failures <= base.failing
+        is_shared = not evidence.required_commands and failures <= base.failing - base.passed_alone
         return replace(
             _make_verdict("failed", f"{reason}, as without the change" if is_shared else reason),
             failing_tests=_limit_names(failures),

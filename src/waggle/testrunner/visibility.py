@@ -45,6 +45,7 @@ _RUN_IN_CHECKOUT_HINT = (
     "It may be testing an installed copy, or a container that mounts your own files. Choose a "
     "command that tests its working directory with --test CMD."
 )
+_IMPORT_LINE = re.compile(r"^\s*(?:from|import|use) .*|\brequire\b.*", re.MULTILINE)
 _TEST_DECLARATION = re.compile(
     "|".join(filter(None, (ecosystem.test_declaration_pattern for ecosystem in ECOSYSTEMS)))
 )
@@ -102,7 +103,7 @@ async def find_blind_command(
 ) -> Blocker | None:
     """Return a blocker if one of `commands` gives the same result with all sources corrupted.
 
-    It is not fatal if the command ran the checkout's tests, which may cover no source yet.
+    It is not fatal if the command ran the checkout's tests, and they import no source yet.
     """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(tree.files.entries)
@@ -135,7 +136,9 @@ async def find_blind_command(
             f"the same with {format_count(len(sources), 'source file')} corrupted",
             next_step=f"{advice}\nIf the command is only a placeholder, commit this line to "
             ".waggle.toml: placeholder_tests = true",
-            is_fatal=bool(outputs) or not has_loaded_tests(reads[command]),
+            is_fatal=bool(outputs)
+            or not has_loaded_tests(reads[command])
+            or tree.do_tests_import(reads[command] or FileReads(), sources),
         )
         blockers.append(blocker)
     return max(blockers, key=lambda blocker: blocker.is_fatal, default=None)
@@ -210,6 +213,13 @@ class _ObservedTree:
                 for path in tests[:TEST_FILES_READ_MAX]
             )
         ]
+
+    def do_tests_import(self, reads: FileReads, sources: Iterable[str]) -> bool:
+        """Return whether a file in `reads` has an import that names one of `sources`."""
+        texts = map(self.files.read_text, sorted(reads.tracked)[:TEST_FILES_READ_MAX])
+        imports = " ".join(line for text in texts for line in _IMPORT_LINE.findall(text))
+        names = {part for path in sources for part in os.path.splitext(path)[0].split("/")}
+        return not names.isdisjoint(re.findall(r"[\w-]+", imports))
 
     def list_suspect_outputs(self, reads: FileReads, sources: Sequence[str]) -> list[str]:
         """Return the old output of `sources`. Without a build, a hidden directory is a tool's."""

@@ -21,6 +21,7 @@ from waggle.testrunner.suite_run import (
     build_suite_run,
     explain_invalid_run,
     find_excusable_failures,
+    find_expected_failures,
     find_new_failures,
 )
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
@@ -199,8 +200,7 @@ async def _test_tip(runner: SuiteRunner, baseline: SuiteRun, prefix: BranchPrefi
     excuses, cached = runner.settings.excuses, runner.find_cached_result(prefix.tip)
     if cached and (prefix.has_failed or _is_failed_or_invalid_run(baseline, cached.suite, excuses)):
         runner.forget_result(prefix.tip)  # a repeated request must rerun the tests
-    excused = find_excusable_failures(baseline, excuses)
-    return await runner.test_commit(prefix.tip, "branch", expected_failures=excused)
+    return await runner.test_commit(prefix.tip, "branch", find_expected_failures(baseline, excuses))
 
 
 async def _find_unreviewed_skips(

@@ -122,6 +122,12 @@ def test_tests_that_cover_no_source_yet_only_get_a_warning(project: Project) -> 
     assert "does not test the code in waggle's checkout" in project.check(suite_runner)
 
 
+def test_tests_that_import_an_installed_copy_start_no_agent(project: Project) -> None:
+    stand_in = "import sys, types\nsys.modules['cart'] = types.SimpleNamespace(TOTAL=5)\n"
+    with pytest.raises(WaggleError, match="does not test the code in waggle's checkout"):
+        project.check(project.open_runner({"test_cart.py": stand_in + write_tests()}))
+
+
 def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:
     settings = replace(UNITTEST, setup=BUILD)
     suite_runner = project.open_runner({"test_built.py": write_tests("dist.built")}, settings)

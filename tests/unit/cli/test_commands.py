@@ -84,8 +84,8 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
     assert subprocess_workspace.json("apply")["paths"] == ["calc.py"]
 
     kinds = [entry["kind"] for entry in subprocess_workspace.json("log", "--limit", "0")["entries"]]
-    assert kinds == ["ruling.make", "checkpoint.save", "check.record", "candidate.verdict",
-                     "vote.cast", "candidate.publish", "task.add"]  # fmt: skip
+    assert kinds == ["ruling.make", "checkpoint.save", "check.record", "check.record",
+                     "candidate.verdict", "vote.cast", "candidate.publish", "task.add"]  # fmt: skip
     assert subprocess_workspace.json("seal")["entries"] == 0
     assert subprocess_workspace.json("verify")["verified"] is True
     before = subprocess_workspace.json("digest")

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from waggle.testrunner.flaky import (
     FULL_RERUNS_MAX,
@@ -51,7 +52,7 @@ def test_a_test_that_passes_alone_must_also_pass_with_the_others() -> None:
     first = make_run("-a +b")
     result, requests = confirm(first, [make_run("+a"), first, make_run("+a +b")])
     assert (result.exit, result.flaky, requests) == (0, ("a",), ["a", "all", "all"])
-    assert confirm(first, [make_run("+a"), first, first])[0] == first
+    assert confirm(first, [make_run("+a"), first, first])[0] == replace(first, passed_alone=("a",))
 
 
 def test_a_known_flaky_test_needs_no_full_run() -> None:

@@ -41,6 +41,12 @@ def make_flaky_suite(tests: str, flaky: str) -> SuiteRun:
     return build_suite_run({"test": replace(make_suite(tests).commands["test"], flaky=(flaky,))})
 
 
+def make_order_dependent_suite() -> SuiteRun:
+    return build_suite_run(
+        {"test": replace(make_suite("-a").commands["test"], passed_alone=("a",))}
+    )
+
+
 def make_unloaded_suite() -> SuiteRun:
     result = make_suite("-test_new.py").commands["test"]
     results = replace(result.results, unloaded={"test_new.py": "no such module"})
@@ -84,6 +90,13 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
         CODE,
         {"base": make_unloaded_suite(), "own": make_unloaded_suite()},
         "failed",
+    ),
+    "base passes alone": (CODE, {"base": make_order_dependent_suite(), "own": "+a"}, "unverified"),
+    "only base passes alone": (CODE, {"base": make_order_dependent_suite(), "own": "-a"}, "failed"),
+    "both pass alone": (
+        CODE,
+        dict.fromkeys(("base", "own"), make_order_dependent_suite()),
+        "unverified",
     ),
     "red base": (CODE, {"base": "+a -b", "own": "+a -b"}, "unverified"),
     "bug on a red base": (CODE, {"base": "+a -b", "own": "-a -b"}, "failed"),

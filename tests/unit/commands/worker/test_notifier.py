@@ -60,5 +60,5 @@ def test_closing_stops_a_hanging_command_and_counts_what_was_lost(tmp_path: Path
     notifier.send(FINISHED)
     wait_until((tmp_path / "pid").exists, "the command has started")
     notifier.close(0)
-    assert not is_alive(int((tmp_path / "pid").read_text()))
+    wait_until(lambda: not is_alive(int((tmp_path / "pid").read_text())), "the signal has ended it")
     assert warnings == ["the --notify command was stopped with 2 notifications not delivered"]
