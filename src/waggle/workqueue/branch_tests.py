@@ -108,9 +108,18 @@ class QueueTests:
         return self.build_tree_check_entry(onto, tested, passes=True)
 
     async def _run_baseline(self, onto: str) -> TestedTree:
-        checked = [await _check_target(runner, onto) for runner in self._runners]
+        checked = [await self._check_target(runner, onto) for runner in self._runners]
         self._blocker_warnings = [warning for item in checked for warning in item.warnings]
         return _join_results([item.tested for item in checked])
+
+    async def _check_target(self, runner: SuiteRunner, onto: str) -> CheckedBaseline:
+        try:
+            return await check_baseline(
+                runner, onto, excuses_failures=True, is_branch_only=runner is not self.runner
+            )
+        except SetupError as error:
+            message = f"no agent was started, because on the target {error.message}"
+            raise WaggleError("failed", message, error.next_step) from error
 
     def has_unexcused_failures(self) -> bool:
         """Return whether the target fails something that every candidate would have to fix."""
@@ -144,7 +153,7 @@ class QueueTests:
         for runner in self._runners:
             baseline = (
                 runner.find_cached_result(prefix.onto)
-                or (await _check_target(runner, prefix.onto)).tested
+                or (await self._check_target(runner, prefix.onto)).tested
             ).suite
             tested = await _test_tip(runner, baseline, prefix)
             results.append(tested)
@@ -186,14 +195,6 @@ class QueueTests:
         space = self.runner.space
         safe = (name[:1024] for name in names if not space.scan_for_secrets(name, place="name"))
         return tuple(islice(safe, FAILING_MAX))
-
-
-async def _check_target(runner: SuiteRunner, onto: str) -> CheckedBaseline:
-    try:
-        return await check_baseline(runner, onto, excuses_failures=True)
-    except SetupError as error:
-        message = f"no agent was started, because on the target {error.message}"
-        raise WaggleError("failed", message, error.next_step) from error
 
 
 async def _test_tip(runner: SuiteRunner, baseline: SuiteRun, prefix: BranchPrefix) -> TestedTree:
