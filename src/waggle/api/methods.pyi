@@ -507,7 +507,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Initialised:
-        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again."""
+        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands for .waggle.toml, from the CI workflow or the package scripts, but runs none of them."""
     def plan(
         self,
         goal: str,
