@@ -34,7 +34,7 @@ from waggle.testrunner.cross_tests import BroughtTest, CrossTests
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.settings import TestSettings
-from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
@@ -146,6 +146,7 @@ class Race:
             return change_monitor.describe_changes(before, after) if before and after else []
 
     async def _run_all(self) -> None:
+        await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
         if self.publish is None:  # otherwise the caller has prepared the environment

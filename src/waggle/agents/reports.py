@@ -18,6 +18,7 @@ from waggle.state.agent_questions import (
 from waggle.state.runs import Run
 from waggle.utils.parsing import (
     InputLimitError,
+    decode_json,
     format_byte_limit,
 )
 from waggle.utils.text import shorten_id
@@ -42,7 +43,7 @@ def read_report(home: str) -> AgentReport:
         limit = format_byte_limit(agent_home.FILE_BYTES_MAX)
         raise InputLimitError(f"it is larger than the limit of {limit}")
     try:
-        return AgentReport() if data is None else msgspec.json.decode(data, type=AgentReport)
+        return AgentReport() if data is None else decode_json(data, AgentReport)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise ValueError(str(error)) from error
 

@@ -8,8 +8,6 @@ from collections.abc import Callable, Coroutine, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import msgspec
-
 from waggle.commands.idempotency import (
     digest_request,
     has_same_caller_fields,
@@ -36,6 +34,7 @@ from waggle.utils.ids import normalize_id_prefix
 from waggle.utils.model import Model
 from waggle.utils.parsing import (
     InputLimitError,
+    decode_json,
     read_limited,
 )
 from waggle.utils.text import shorten_id
@@ -534,7 +533,7 @@ class Context:
         """
         line = self.space.updater.reader.find_written_line(written.seq, written.id)
         if line is not None and decode_envelope(line).kind == kind.KIND:
-            return msgspec.json.decode(line, type=kind)
+            return decode_json(line, kind)
         raise make_key_reused_error(self.key or "", written.id)
 
     def close(self) -> None:

@@ -23,6 +23,7 @@ from waggle.forge.rate_limit import RateLimitState
 from waggle.forge.tokens import Token
 from waggle.utils.debug import log_debug
 from waggle.utils.model import Model
+from waggle.utils.parsing import decode_json
 from waggle.utils.text import sanitize_line
 
 PAGE_SIZE = 100
@@ -353,7 +354,7 @@ class HttpClient:
 
     def _decode(self, request: str, body: bytes, result_type: type[T]) -> T:
         try:
-            return msgspec.json.decode(body, type=result_type)
+            return decode_json(body, result_type)
         except _DECODE_ERRORS as error:
             reason = self.clean_text(str(error))
             raise errors.make_bad_response_error(self.location, request, reason) from None

@@ -10,6 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.parsing import decode_json
 
 CACHE_FILES_MAX = 4000
 
@@ -32,7 +33,7 @@ class HttpCache:
 
     def read(self, key: str, value_type: type[T]) -> T | None:
         if key in self._unsaved:
-            return msgspec.json.decode(self._unsaved[key], type=value_type)
+            return decode_json(self._unsaved[key], value_type)
         if self._directory is None:
             return None
         return read_cache_file(self._get_path(self._directory, key), value_type)

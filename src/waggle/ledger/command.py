@@ -33,6 +33,7 @@ from waggle.ledger.effects import Effect
 from waggle.ledger.once import EffectDirectory, OnceRequest
 from waggle.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
 from waggle.utils.keep_awake import keep_awake
+from waggle.utils.parsing import decode_json
 from waggle.utils.polling import iter_poll_intervals
 from waggle.utils.process import (
     defer_forks,
@@ -165,7 +166,7 @@ def _follow_runner(read_fd: int, on_output: OutputCallback) -> CommandResult:
             )
         *lines, buffer = buffer.split(b"\n")
         for line in lines:
-            report = msgspec.json.decode(line, type=_RunnerReport)
+            report = decode_json(line, _RunnerReport)
             if report.follow:
                 streams = _tail_output(report.follow, on_output)
             if report.error:

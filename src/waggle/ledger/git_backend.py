@@ -43,6 +43,7 @@ from waggle.ledger.base import (
 from waggle.log.segment import add_commit_signature, encode_commit, format_commit_identity
 from waggle.log.sshsig import sign_message
 from waggle.logstore.segments import get_commit_signer, parse_commit_parents
+from waggle.utils.parsing import decode_json
 from waggle.utils.process import ProcessResult
 from waggle.utils.sqlite import hold_lock
 from waggle.view import trust
@@ -183,8 +184,8 @@ class GitLedger(Ledger):
         )
 
     def _read_metadata(self, tip: str) -> LedgerMetadata:
-        return msgspec.json.decode(
-            self._space.objects.read_file(tip, METADATA_FILE.decode()), type=LedgerMetadata
+        return decode_json(
+            self._space.objects.read_file(tip, METADATA_FILE.decode()), LedgerMetadata
         )
 
     # --- writing ----------------------------------------------------------------------------------

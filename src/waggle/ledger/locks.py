@@ -22,6 +22,7 @@ from waggle.ledger.base import Ledger, WriteConflictError, to_not_run_error, val
 from waggle.ledger.effects import CLOCK_SKEW_MS
 from waggle.ledger.once import acquire_file_lock
 from waggle.log.entry import format_writer
+from waggle.utils.parsing import decode_json
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -55,7 +56,7 @@ class Lease(Struct, frozen=True, kw_only=True, omit_defaults=True):
 def decode_lease(value: bytes | None) -> Lease | None:
     """Decode a ledger value as a lease, or return None if it is absent or invalid."""
     try:
-        return None if value is None else msgspec.json.decode(value, type=Lease)
+        return None if value is None else decode_json(value, Lease)
     except msgspec.DecodeError:
         return None  # an invalid record blocks nobody
 

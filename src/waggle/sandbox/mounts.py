@@ -21,6 +21,7 @@ from waggle.git.subprocess_git import Git
 from waggle.sandbox import host_tools
 from waggle.sandbox.cloning import copy_path
 from waggle.sandbox.symlinks import is_package_environment, resolve_provisioned_link
+from waggle.utils.parsing import decode_json
 from waggle.worktree import capture, run_dirs
 from waggle.worktree.run_dirs import TreeGit, Worktree, is_path_free, remove_run_dir
 
@@ -281,7 +282,7 @@ def read_provisions(tree: Worktree) -> Provisions | None:
     """Return what `tree` was provisioned with, or None if it has not been provisioned."""
     try:
         with open(_get_provisions_path(tree), "rb") as file:
-            return msgspec.json.decode(file.read(), type=Provisions)
+            return decode_json(file.read(), Provisions)
     except FileNotFoundError:
         return None
 

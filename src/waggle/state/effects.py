@@ -18,6 +18,7 @@ from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name
 from waggle.log.statements import SignedStatement
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
+from waggle.utils.parsing import decode_json
 from waggle.view.view import Tables, build_upsert_sql
 
 OUT_CHARS_MAX = 32 * 1024
@@ -153,7 +154,7 @@ def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[Rec
         (now_ms,),
     )
     for request_id, by, requested_ms, until_ms, body in rows:
-        request = msgspec.json.decode(body, type=EffectRequest)
+        request = decode_json(body, EffectRequest)
         yield RecordedRequest(
             id=request_id, by=by, body=request, requested_ms=requested_ms, until_ms=until_ms
         )
@@ -162,7 +163,7 @@ def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[Rec
 def list_unverified_decisions(db: sqlite3.Connection, request_id: str) -> list[EffectApproval]:
     """Return the claimed operator decisions on a request. The caller must verify them."""
     rows = db.execute("SELECT body FROM effect_approval WHERE request=? ORDER BY id", (request_id,))
-    return [msgspec.json.decode(body, type=EffectApproval) for (body,) in rows]
+    return [decode_json(body, EffectApproval) for (body,) in rows]
 
 
 def find_attempt_outcome(
@@ -171,18 +172,18 @@ def find_attempt_outcome(
     """Return an attempt's outcome as reported by the replica that ran it, if there is one."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? AND replica=?"
     row = db.execute(query, (effect, run, runner)).fetchone()
-    return None if row is None else msgspec.json.decode(row[0], type=EffectEnd)
+    return None if row is None else decode_json(row[0], EffectEnd)
 
 
 def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> str:
     """Return a coordinator's reason for not executing a request, or an empty string."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? ORDER BY at DESC LIMIT 1"
     row = db.execute(query, (request.body.effect, request.rejection_attempt_id)).fetchone()
-    return "" if row is None else msgspec.json.decode(row[0], type=EffectEnd).said
+    return "" if row is None else decode_json(row[0], EffectEnd).said
 
 
 def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
     """Return the oldest `done` outcome of an effect, with the replica that reported it."""
     rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
-    outcomes = ((replica, msgspec.json.decode(body, type=EffectEnd)) for replica, body in rows)
+    outcomes = ((replica, decode_json(body, EffectEnd)) for replica, body in rows)
     return next((outcome for outcome in outcomes if outcome[1].state == "done"), None)

@@ -24,6 +24,7 @@ from waggle.state.forge_entries import (
 )
 from waggle.state.runs import list_worker_runs
 from waggle.state.task_lists import list_forge_tasks
+from waggle.utils.parsing import decode_json
 from waggle.view.pools import is_enrolled
 from waggle.view.view import Tables, encode_json_array
 
@@ -79,7 +80,7 @@ def _list_rows(
 def list_accounts(db: sqlite3.Connection, trusted: Iterable[str]) -> list[ForgeAccount]:
     """Return the accounts as which the `trusted` devices post, oldest first."""
     rows = _list_rows(db, ForgeAccount, trusted)
-    return [msgspec.json.decode(body, type=ForgeAccount) for _, _, body in rows]
+    return [decode_json(body, ForgeAccount) for _, _, body in rows]
 
 
 # --- Issues --------------------------------------------------------------------------------------
@@ -112,10 +113,7 @@ def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str
     rows = list_forge_tasks(db, trusted)
     if not rows:
         return {}
-    history = [
-        msgspec.json.decode(body, type=ForgeLink)
-        for _, _, body in _list_rows(db, ForgeLink, trusted)
-    ]
+    history = [decode_json(body, ForgeLink) for _, _, body in _list_rows(db, ForgeLink, trusted)]
     updates = {update.task: update for update in history}
     later_ids = {update.task: update.repository_id for update in history if update.repository_id}
     pulls = list_pulls(db, trusted)
@@ -174,7 +172,7 @@ def list_pulls(db: sqlite3.Connection, trusted: Iterable[str]) -> list[StoredPul
     """Return the current state of every pull request of every task, by ascending number."""
     pulls: dict[tuple[int, str], StoredPull] = {}
     for replica, at, text in _list_rows(db, ForgePull, trusted):
-        body = msgspec.json.decode(text, type=ForgePull)
+        body = decode_json(text, ForgePull)
         previous = pulls.get((body.number, body.task))
         if previous is None or previous.body.state not in {"merged", body.state}:
             pulls[body.number, body.task] = StoredPull(body, at, is_enrolled(db, replica))
@@ -197,7 +195,7 @@ def list_feedback(db: sqlite3.Connection, trusted: Iterable[str]) -> list[ForgeF
     """Return the feedback on all tasks, oldest first, with one entry for each task and key."""
     feedback: dict[tuple[str, str], ForgeFeedback] = {}
     for _, _, text in _list_rows(db, ForgeFeedback, trusted):
-        body = msgspec.json.decode(text, type=ForgeFeedback)
+        body = decode_json(text, ForgeFeedback)
         feedback.setdefault((body.task, body.feedback_key), body)
     return list(feedback.values())
 
@@ -208,6 +206,6 @@ def read_revision_runs(
     """Return what each run that responds to feedback revises, by task, device and slot."""
     revisions: dict[tuple[str, str, int], ForgeRevision] = {}
     for replica, _, text in _list_rows(db, ForgeRevision, trusted):
-        body = msgspec.json.decode(text, type=ForgeRevision)
+        body = decode_json(text, ForgeRevision)
         revisions.setdefault((body.task, replica, body.slot), body)
     return revisions

@@ -19,6 +19,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from waggle.log.entry import Body, Count, Entry, Id, Oid
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
+from waggle.utils.parsing import decode_json
 from waggle.view.view import build_upsert_sql
 
 TITLE_CHARS_MAX = 1024
@@ -223,7 +224,7 @@ def find_latest_task_bound_entry(
     """Return a device's latest `task.bound` for a task, or None if it wrote none."""
     query = "SELECT body FROM task_bound WHERE task=? AND replica=?"
     row = db.execute(query, (task, replica)).fetchone()
-    return None if row is None else msgspec.json.decode(row[0], type=TaskBound)
+    return None if row is None else decode_json(row[0], TaskBound)
 
 
 _DEFERRABLE_FIELDS = ("base", "tests", "setup", "results", "folder")

@@ -7,14 +7,13 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing
 from typing import Literal
 
-import msgspec
-
 from waggle.state import claims
 from waggle.state.fields import SQL_PARAMETERS_MAX
 from waggle.state.forge_entries import ForgeTask
 from waggle.state.task_entries import State
 from waggle.state.tasks import BLOCKED, COLUMNS, READY, STUCK, Task, row_to_task
 from waggle.utils.model import Model
+from waggle.utils.parsing import decode_json
 from waggle.view.view import encode_json_array
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
@@ -216,9 +215,7 @@ def list_forge_tasks(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tup
     )
     trusted = frozenset(trusted)
     return [
-        (task, msgspec.json.decode(body, type=ForgeTask))
-        for task, replica, body in rows
-        if replica in trusted
+        (task, decode_json(body, ForgeTask)) for task, replica, body in rows if replica in trusted
     ]
 
 

@@ -19,6 +19,7 @@ from waggle.utils.files import decode_text, write_private_file
 from waggle.utils.ids import is_replica_id, validate_space_name
 from waggle.utils.parsing import (
     InputLimitError,
+    decode_json,
     parse_toml,
     read_limited,
 )
@@ -108,12 +109,12 @@ def _parse_toml_cached(store_dir: str, text: str) -> dict[str, Any]:
     path = os.path.join(store_dir, CONFIG_CACHE_FILE)
     # A missing or corrupt cache is rebuilt.
     with suppress(OSError, msgspec.DecodeError), open(path, "rb") as file:
-        cached = msgspec.json.decode(file.read(), type=_ConfigCache)
+        cached = decode_json(file.read(), _ConfigCache)
         if cached.text == text:
             return cached.settings
     parsed = _ConfigCache(text, parse_toml(text))
     encoded = msgspec.json.encode(parsed)
-    if msgspec.json.decode(encoded, type=_ConfigCache) == parsed:  # JSON cannot represent dates
+    if decode_json(encoded, _ConfigCache) == parsed:  # JSON cannot represent dates
         with suppress(WaggleError):  # the cache is optional
             write_private_file(path, encoded.decode())
     return parsed.settings

@@ -17,6 +17,7 @@ from waggle.log.segment import CONTENT_DIR, encode_commit, format_commit_identit
 from waggle.secretscan.scanner import SecretFinding
 from waggle.store.journal import PendingLine
 from waggle.utils.ids import require_unique_match
+from waggle.utils.parsing import decode_json
 
 if TYPE_CHECKING:
     from waggle.git.repo import Repo
@@ -77,7 +78,7 @@ def list_quarantined(objects: Repo, space: str) -> list[QuarantinedEntry]:
     return [
         QuarantinedEntry(
             id=oid,
-            draft=msgspec.json.decode(objects.read_file(oid, _DRAFT_FILE), type=QuarantinedContent),
+            draft=decode_json(objects.read_file(oid, _DRAFT_FILE), QuarantinedContent),
         )
         for oid in sorted(oids)
     ]

@@ -23,6 +23,7 @@ from waggle.space import LocalSpace
 from waggle.state import tasks
 from waggle.state.task_entries import State, TaskAdd, TaskEdit
 from waggle.state.tasks import Task
+from waggle.utils.parsing import decode_json
 
 _KEY = re.compile(r"page (\S+) +(add|set|retire|state|tell) (\S+)(?: (open|done|dropped))?")
 """Also matches the keys that earlier versions wrote for hand-written lists."""
@@ -119,9 +120,9 @@ def _apply_entry(
     """Update and return the record of the task that an entry is about, if there is one."""
     try:
         if link.envelope.kind == TaskAdd.KIND:
-            task_id, body, edit = link.id, msgspec.json.decode(link.line, type=TaskAdd), None
+            task_id, body, edit = link.id, decode_json(link.line, TaskAdd), None
         else:  # A removal has a subset of an edit's fields.
-            edit = msgspec.json.decode(link.line, type=TaskEdit)
+            edit = decode_json(link.line, TaskEdit)
             task_id, body = edit.task, None
     except msgspec.DecodeError:  # The folds skip an invalid entry too.
         return None

@@ -332,7 +332,7 @@ _CONNECTION_REFUSED = re.compile(
 _ADDRESS = re.compile(
     r"(?:127\.0\.0\.1|localhost|::1|0\.0\.0\.0)[\"')\]]*(?::|,? port |, )(\d{2,5})\b"
 )
-_SOCKET = re.compile(r"(?:socket [\"']|unix ?(?://)?)(/[^\s\"':]+\w)")
+_SOCKET = re.compile(r"(?:socket [\"']|unix:? ?(?://)?)(/[^\s\"':]+\w)")
 
 
 def _find_unreachable_service_blocker(run: _ParsedRun) -> Blocker | None:

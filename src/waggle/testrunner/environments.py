@@ -23,6 +23,7 @@ from waggle.sandbox import mounts, process, withheld
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import ALLOW_HINT
+from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner import runner
 from waggle.testrunner.build_cache import BuildCache
@@ -144,6 +145,7 @@ class EnvironmentCache:
         self.target: str | None = None
         """A commit that no candidate controls, on which a failed setup is tried for comparison."""
         self._directory = directory
+        self._scratch = ScratchDir(base_env.sandbox.runs_dir)
         self._log_dir = log_dir
         self._notify = notify
         self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
@@ -236,8 +238,9 @@ class EnvironmentCache:
                     os.remove(path)
             elif match[1] not in keys or not self._is_current(match[1], name):
                 unused.append(path)
-        for path in unused:
-            await asyncio.to_thread(_remove_environment, path)
+        for path in unused:  # removing installed packages can take minutes
+            await asyncio.to_thread(process.kill_orphans, os.path.join(path, "run.process"))
+            await asyncio.to_thread(self._scratch.discard, path)
 
     def _get_record_path(self, key: str) -> str:
         return os.path.join(self._directory, f"env-{key}.json")

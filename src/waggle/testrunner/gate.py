@@ -20,6 +20,7 @@ from waggle.testrunner import mutation_check, selection
 from waggle.testrunner.changes import ChangeSummary
 from waggle.testrunner.dependencies import list_added_packages
 from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.environment_errors import UnexplainedFailure
 from waggle.testrunner.flaky import Expectation
 from waggle.testrunner.mixed_trees import TreeMixer
 from waggle.testrunner.mutated_tests import MutatedTests
@@ -325,7 +326,12 @@ async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: T
         test_env = suite_runner.environments.base_env
         failed = (test_run for test_run in test_runs if test_run.ended.exit)
         blockers = {test_run.command: find_run_blocker(test_env, test_run) for test_run in failed}
-        return {command: item for command, item in blockers.items() if item and item.is_fatal}
+        return {
+            command: blocker
+            for command, blocker in blockers.items()
+            # Tests that only fail to load on the base as well are the repository's problem.
+            if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure)
+        }
 
     if tested.suite.setup_error or not (blocked := find_blockers(tested.test_runs)):
         return

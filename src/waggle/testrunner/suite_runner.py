@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.process import ProcessEnd, kill_orphans
 from waggle.space import LocalSpace
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import baselines, checkout, flaky, known_flaky, runner
@@ -31,6 +31,7 @@ from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.utils.ids import blake2b
 from waggle.utils.text import format_test_names
 from waggle.worktree import commits
+from waggle.worktree.run_dirs import remove_run_dir
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
@@ -333,6 +334,17 @@ class SuiteRunner:
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "ab") as file:
             file.write(msgspec.json.encode(row) + b"\n")
+
+
+def clean_up_killed_runs(directory: str) -> None:
+    """Stop the tests that a killed worker or race left in `directory`, and remove their trees."""
+    names = os.listdir(directory) if os.path.isdir(directory) else []
+    for name in names:
+        if name.endswith(".process"):
+            kill_orphans(os.path.join(directory, name))
+    for name in names:
+        if name.startswith("test-"):
+            remove_run_dir(os.path.join(directory, name))
 
 
 def list_rerun_commands(tested: TestedTree, test_run: TestRun) -> list[str]:

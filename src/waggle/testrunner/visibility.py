@@ -45,6 +45,7 @@ _RUN_IN_CHECKOUT_HINT = (
     "It may be testing an installed copy, or a container that mounts your own files. Choose a "
     "command that tests its working directory with --test CMD."
 )
+_SHELL_SCRIPT = re.compile(r"(?:(?:ba)?sh |\./)(\S+)")
 _IMPORT_LINE = re.compile(r"^\s*(?:from|import|use) .*|\brequire\b.*", re.MULTILINE)
 _TEST_DECLARATION = re.compile(
     "|".join(filter(None, (ecosystem.test_declaration_pattern for ecosystem in ECOSYSTEMS)))
@@ -103,7 +104,7 @@ async def find_blind_command(
 ) -> Blocker | None:
     """Return a blocker if one of `commands` gives the same result with all sources corrupted.
 
-    It is not fatal if the command ran the checkout's tests, and they import no source yet.
+    It is not fatal if the command evidently was not written to run any of them.
     """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(tree.files.entries)
@@ -136,9 +137,7 @@ async def find_blind_command(
             f"the same with {format_count(len(sources), 'source file')} corrupted",
             next_step=f"{advice}\nIf the command is only a placeholder, commit this line to "
             ".waggle.toml: placeholder_tests = true",
-            is_fatal=bool(outputs)
-            or not has_loaded_tests(reads[command])
-            or tree.do_tests_import(reads[command] or FileReads(), sources),
+            is_fatal=bool(outputs) or tree.is_meant_to_test(command, reads[command], sources),
         )
         blockers.append(blocker)
     return max(blockers, key=lambda blocker: blocker.is_fatal, default=None)
@@ -214,8 +213,17 @@ class _ObservedTree:
             )
         ]
 
-    def do_tests_import(self, reads: FileReads, sources: Iterable[str]) -> bool:
-        """Return whether a file in `reads` has an import that names one of `sources`."""
+    def is_meant_to_test(
+        self, command: str, reads: FileReads | None, sources: Iterable[str]
+    ) -> bool:
+        """Return whether `command` is more than shell checks, or tests that import no source."""
+        script = _SHELL_SCRIPT.fullmatch(command)
+        if script and script[1] in self.files.entries:
+            lines = self.files.read_text(script[1]).splitlines()
+            if not any(claims_to_run_code(line) for line in lines if not line.startswith("#")):
+                return False
+        if reads is None or not has_loaded_tests(reads):
+            return True
         texts = map(self.files.read_text, sorted(reads.tracked)[:TEST_FILES_READ_MAX])
         imports = " ".join(line for text in texts for line in _IMPORT_LINE.findall(text))
         names = {part for path in sources for part in os.path.splitext(path)[0].split("/")}

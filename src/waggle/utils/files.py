@@ -105,9 +105,11 @@ def read_cache_file(path: str, value_type: type[T]) -> T | None:
     """Decode a JSON cache file, or return None if it is missing or malformed."""
     import msgspec  # imported lazily to keep votes fast
 
+    from waggle.utils.parsing import decode_json
+
     try:
         with open(path, "rb") as file:
-            return msgspec.json.decode(file.read(), type=value_type)
+            return decode_json(file.read(), value_type)
     except (OSError, msgspec.DecodeError):
         return None  # truncated or from another version; the caller recreates it
 

@@ -11,10 +11,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     import ast
     from collections.abc import Callable
-    from typing import Any, BinaryIO
+    from typing import Any, BinaryIO, TypeVar
+
+    T = TypeVar("T")
 
 NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
+_DECODERS: dict[object, Any] = {}
+_DECODER_LOCK = allocate_lock()
 _PYTHON_PARSER_LOCK = allocate_lock()
 _NESTED_TOO_DEEPLY = f"it is nested too deeply; the limit is {NESTING_MAX} levels"
 _KEY_PART = r"""\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+"""
@@ -63,6 +67,26 @@ def parse_json(text: str | bytes) -> Any:  # noqa: ANN401 - any JSON value
     import json
 
     return parse_nested(json.loads, text)
+
+
+def decode_json(data: str | bytes, value_type: type[T]) -> T:
+    """Return `data` as a `value_type`, or raise what `msgspec.json.decode` raises."""
+    value: T = prepare_decoder(value_type).decode(data)
+    return value
+
+
+def prepare_decoder(value_type: Any) -> Any:  # noqa: ANN401 - any type that msgspec supports
+    """Return msgspec's JSON decoder for `value_type`, after which threads may also convert to it.
+
+    msgspec publishes its description of a type before that is complete, so the process crashes if
+    a second thread uses the type for the first time concurrently.
+    """
+    if value_type not in _DECODERS:
+        import msgspec
+
+        with _DECODER_LOCK:
+            _DECODERS[value_type] = msgspec.json.Decoder(value_type)
+    return _DECODERS[value_type]
 
 
 def parse_python_source(source: str | bytes) -> ast.Module:

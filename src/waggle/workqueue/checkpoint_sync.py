@@ -18,6 +18,7 @@ from waggle.git.subprocess_git import EMPTY_TREE, Git
 from waggle.git.transport import REFS_MAX, Transport, build_noninteractive_env, create_remote_job
 from waggle.space import LocalSpace
 from waggle.state.runs import Checkpoint
+from waggle.utils.parsing import decode_json
 from waggle.utils.text import format_count
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue import target
@@ -103,7 +104,7 @@ def find_readable_checkpoint(space: LocalSpace, attempt: Attempt) -> str | None:
         if link.envelope.kind != Checkpoint.KIND:
             continue
         try:
-            saved = msgspec.json.decode(link.line, type=Checkpoint)
+            saved = decode_json(link.line, Checkpoint)
         except msgspec.DecodeError:
             continue  # the fold skips a malformed entry too
         is_own = (saved.task, saved.run) == (attempt.task, f"run-{attempt.slot}")

@@ -1,4 +1,4 @@
-"""Remove a worker's unused directories and stop the processes that still run in them."""
+"""Remove the directories of a worker's finished tasks."""
 
 from __future__ import annotations
 
@@ -6,21 +6,10 @@ import os
 from collections.abc import Collection
 
 from waggle.agents import uncaptured_files
-from waggle.sandbox import process
 from waggle.worktree import run_dirs
 
 TASK_DIR_CHARS = 16
 """The length of the task id prefix that names the directory of its attempts."""
-
-
-def clean_up_killed_worker(directory: str) -> None:
-    """Stop the orphaned test processes of a killed worker and remove their directories."""
-    for name in _list_dir(directory):
-        if name.endswith(".process"):
-            process.kill_orphans(os.path.join(directory, name))
-    for name in _list_dir(directory):
-        if name.startswith("test-"):
-            run_dirs.remove_run_dir(os.path.join(directory, name))
 
 
 def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:

@@ -25,6 +25,7 @@ from waggle.utils.files import decode_text
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.utils.parsing import (
     parse_toml,
+    prepare_decoder,
 )
 from waggle.utils.text import (
     describe_validation_error,
@@ -173,6 +174,7 @@ def _read_policy_file(repository: Repository, commit: str) -> bytes | None:
 
 
 def _parse_policy_file(data: bytes, commit: str) -> tuple[str, dict[str, Any]]:
+    prepare_decoder(WorkPolicy)  # a worker reads policies in several threads
     if len(data) > POLICY_BYTES_MAX:
         raise _make_policy_error(commit, 0, f"it is larger than {POLICY_BYTES_MAX} bytes")
     try:

@@ -16,6 +16,7 @@ from itertools import islice
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
 from waggle.state import claims
+from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import format_local_time, shorten_id
 from waggle.view.trust import get_trusted_replicas
@@ -88,7 +89,7 @@ class Worker:
     async def run(self) -> WorkerSummary:
         """Process tasks until the end time, or until nothing is left to do."""
         self.release_own_claims()  # those of a killed worker with this name
-        await asyncio.to_thread(cleanup.clean_up_killed_worker, self.attempts.options.directory)
+        await asyncio.to_thread(clean_up_killed_runs, self.attempts.options.directory)
         try:
             snapshot, pause_s = await self._refresh_and_reload_config()
             self._report_race_tasks(snapshot)

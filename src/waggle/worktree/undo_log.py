@@ -22,6 +22,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import STORE_DIR, Repository
 from waggle.git.subprocess_git import Git
 from waggle.utils.files import write_private_file
+from waggle.utils.parsing import decode_json
 from waggle.utils.spelling import StoredNames
 from waggle.utils.sqlite import hold_lock
 from waggle.utils.text import format_truncated_list, shorten_id
@@ -161,7 +162,7 @@ def _write_record(record_dir: str, record: AppliedRecord) -> None:
 
 def read_record(record_dir: str) -> AppliedRecord:
     with open(os.path.join(record_dir, _RECORD_FILE), "rb") as file:
-        return msgspec.json.decode(file.read(), type=AppliedRecord)
+        return decode_json(file.read(), AppliedRecord)
 
 
 def record_task_done_entry(record_dir: str, entry: str) -> None:

@@ -431,13 +431,16 @@ def test_race_stopped_in_final_checks_resumes_without_a_task_id(
     """By then all agents have exited and all candidates have been tested."""
     workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
     test = f"{sys.executable} -m unittest discover -s tests -t ."
+    add_test = f"open('tests/test_more.py', 'w').write({SUITE!r})\n"
+    other = workspace.write_agent("other", f"open('calc.py', 'w').write({FIX!r} * 2)\n{add_test}")
     race = workspace.start(
-        "race", "go", "--agent", workspace.write_fixer(), "--test", test, group=True
-    )
+        "race", "go", "--agent", workspace.write_fixer(), "--agent", other, "--test", test,
+        group=True,
+    )  # fmt: skip
     race.wait_for_event("finals")
     os.killpg(race.process.pid, signal.SIGINT)
     assert race.finish().status == 130
     outcome = workspace.waggle("race", "--resume", "--json")
     assert outcome.status == 0, outcome
-    assert outcome.result["winner"]["author"] == "fixer"
+    assert outcome.result["equals"] == 2
     assert any(event["event"] == "finals" for event in outcome.events)

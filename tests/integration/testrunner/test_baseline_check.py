@@ -95,7 +95,7 @@ def test_tests_that_ignore_the_sources_start_no_agent(
     settings = Settings(commands=("sh check.sh",))
     with pytest.raises(WaggleError, match="does not test the code in waggle's checkout"):
         project.check(
-            project.open_runner({"check.sh": "echo 3 passed\n"}, settings), in_queue=False
+            project.open_runner({"check.sh": "python3 -c pass\n"}, settings), in_queue=False
         )
     warnings = project.check(
         project.open_runner({}, replace(settings, allows_placeholder_tests=True))

@@ -6,7 +6,6 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
-import msgspec
 from msgspec import Struct
 
 from waggle.commands.context import Context
@@ -24,6 +23,7 @@ from waggle.state.facts import FACTS
 from waggle.state.fields import count_concurrent_edits
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
+from waggle.utils.parsing import decode_json
 from waggle.view.trust import get_trusted_replicas
 
 _KINDS = {event.KIND: event for event in (TaskClaim, TaskRenew, TaskRelease, Candidate, EffectEnd)}
@@ -148,7 +148,7 @@ def _read_events(space: LocalSpace) -> list[_LogEvent]:
 
 
 def _decode_body(kind: type[Body], line: bytes) -> Body:
-    return msgspec.json.decode(line, type=kind)
+    return decode_json(line, kind)
 
 
 def _sum_counts(*parts: tuple[int, int]) -> tuple[int, int]:

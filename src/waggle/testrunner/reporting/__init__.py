@@ -25,7 +25,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
 from typing import Final, Literal
 
-import msgspec
 from msgspec import structs
 
 from waggle.sandbox import mounts
@@ -44,7 +43,7 @@ from waggle.testrunner.ecosystems.reporter_env import (
 )
 from waggle.testrunner.reporting import junit
 from waggle.testrunner.results import NAME_CHARS_MAX, TestOutcome, TestResults, build_results
-from waggle.utils.parsing import InputLimitError
+from waggle.utils.parsing import InputLimitError, decode_json
 from waggle.worktree.run_dirs import Worktree
 
 ReportingMode = Literal["controls", "witnesses", "bare"]
@@ -224,7 +223,7 @@ def _read_reported_tests(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
     for path in glob.glob(f"{glob.escape(reporter_env.report_dir)}/{RESULTS_FILE}*"):
         for line in iterate_report_lines(read_report_file(path)):
             with contextlib.suppress(ValueError, RecursionError):  # a truncated or foreign line
-                yield msgspec.json.decode(line, type=ReportedTest)
+                yield decode_json(line, ReportedTest)
 
 
 def _normalize_test_name(reporter_env: ReporterEnv, reported: ReportedTest) -> str:
