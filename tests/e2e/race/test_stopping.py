@@ -367,7 +367,8 @@ def test_agent_that_exited_as_the_race_was_killed_does_not_run_again(workspace: 
     slow = read_pid(workspace, "slow")
     os.kill(slow, signal.SIGKILL)
     wait_until(lambda: not is_alive(slow), "the slow agent is gone")
-    (runs,) = (workspace.repo_root / ".git" / "waggle" / "runs").iterdir()
+    (log,) = workspace.repo_root.glob(".git/waggle/runs/*/run-2.log")
+    runs = log.parent
     # This is what the race saves when it sees the agent exit.
     process_end = {"exit": 0, "timed_out": False, "duration_ms": 1234}
     (runs / "run-2.outcome.json").write_text(json.dumps(process_end))

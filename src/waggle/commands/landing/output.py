@@ -290,7 +290,7 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         yield from _format_accepted_verdict(task.verdict)
     if branch.in_review:
         candidates = [task.result or "" for task in branch.in_review]
-        yield f"read the changed tests: `waggle show {shorten_id(candidates[0])}`"
+        yield f"read why: `waggle show {shorten_id(candidates[0])}`"
         label = "approve all" if len(candidates) > 1 else "approve it"
         yield f"{label}: `{verdict_text.format_approve_command(candidates)}`"
 
