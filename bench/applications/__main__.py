@@ -9,10 +9,11 @@ import argparse
 import os
 import sys
 from collections.abc import Mapping
+from typing import get_args
 
 from bench.applications import flaky, suite_runs
 from bench.applications.catalog import load_applications
-from bench.applications.trials import Result, measure_application
+from bench.applications.trials import Outcome, Result, measure_application
 from bench.applications.workspace import PARENT
 from bench.pages import get_page, write_results_section
 from bench.replay.history import BenchmarkError
@@ -33,7 +34,7 @@ def format_projects(results: Mapping[str, tuple[Result, Result]]) -> str:
         format_share_goal("breaking changes that land", breaking.count("landed"), len(results), 0),
         format_share_goal("correct changes that fail", correct.count("failed"), len(results), 0),
     ]
-    outcomes = ("landed", "held for review", "stopped", "failed")
+    outcomes = get_args(Outcome)
     totals = [
         (name, *(counted.count(outcome) for outcome in outcomes))
         for name, counted in (("correct", correct), ("breaking", breaking))
