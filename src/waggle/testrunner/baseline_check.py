@@ -6,6 +6,7 @@ import asyncio
 import glob
 import os
 from collections.abc import Callable
+from collections.abc import Set as AbstractSet
 
 import msgspec
 from msgspec import Struct
@@ -178,10 +179,14 @@ def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list
             f"candidate is accepted here unless it fixes {format_count(len(unexcused), 'test')}: "
             f"{format_test_names(unexcused, NAMES_MAX)}"
         )
+    return warnings + list_skipped_steps(suite_runner, baseline, excused)
+
+
+def list_skipped_steps(
+    suite_runner: SuiteRunner, run: SuiteRun, excused: AbstractSet[str]
+) -> list[str]:
+    """Return a sentence for each command that an `excused` failure may have cut short in `run`."""
     env = suite_runner.environments.base_env
     project = Project(env.repository.work_tree or os.devnull, env.environ)
-    return warnings + [
-        explain_early_stop(project, command)
-        for command in baseline.commands
-        if excused & _get_command_suite(baseline, command).failing
-    ]
+    commands = (name for name in run.commands if excused & _get_command_suite(run, name).failing)
+    return [sentence for name in commands if (sentence := explain_early_stop(project, name))]

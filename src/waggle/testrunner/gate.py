@@ -17,6 +17,7 @@ from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import mutation_check, selection
+from waggle.testrunner.baseline_check import list_skipped_steps
 from waggle.testrunner.changes import ChangeSummary
 from waggle.testrunner.dependencies import list_added_packages
 from waggle.testrunner.ecosystems.base import Blocker
@@ -183,7 +184,10 @@ class _GateRuns:
         tested = await self._perform_run(request.run, evidence)
         if request.run == "own":
             self.own = tested
-            evidence = replace(evidence, caveats=(*evidence.caveats, *_list_caveats(tested.suite)))
+            excused = _list_excused_failures(evidence)
+            skipped = list_skipped_steps(self.suite_runner, tested.suite, excused)
+            caveats = (*skipped, *evidence.caveats, *_list_caveats(tested.suite))
+            evidence = replace(evidence, caveats=caveats)
         return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
 
     async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:

@@ -249,6 +249,13 @@ def test_a_failing_test_is_excused_but_may_not_be_silenced(project: Project) -> 
     assert "all tests pass" not in output.partition("started")[0]
 
 
+def test_a_verdict_names_the_step_that_an_excused_failure_skips(project: Project) -> None:
+    project.commit({"tests/test_red.py": write_test(CHECK.replace("3", "9"), "red")})
+    project.change({"notes.md": "x"})
+    project.run_queue(test=f"python3 -B -m unittest && {sys.executable} -m mypy app.py")
+    assert "mypy app.py` does not run while" in project.list_verdicts()[0]["caveats"][0]
+
+
 def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None:
     project.commit({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(1)\n"})
     project.change({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(0)\n"})
