@@ -26,7 +26,7 @@ from waggle.testrunner import checkout, command_paths, reporting, shared_ports
 from waggle.testrunner.build_cache import BuildCache
 from waggle.testrunner.checkout import TestCommit
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.ecosystems.reporter_env import read_report_file
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, read_report_file
 from waggle.testrunner.environment_errors import find_blocker
 from waggle.testrunner.output_parser import TestOutput, parse_summary
 from waggle.testrunner.read_observer import ReadObserver
@@ -287,18 +287,11 @@ async def _run_test_command(
         wrapper=save_counters if is_private else (),
     )
     reads = await asyncio.to_thread(observer.collect_reads)
-    reported, output = (
-        await asyncio.to_thread(reporting.read_results, reporter_env),
-        read_last_lines(log, OUTPUT_LINES_MAX),
-    )
-    if reported is None:
-        reported = _parse_output_summary(log, output)
+    reported = await asyncio.to_thread(_read_results, reporter_env, log)
     if reported and reported.refusal:
         process_end = msgspec.structs.replace(
             process_end, exit=process_end.exit or INVALID_RUN_STATUS
         )
-    elif reporting.complains_about_canaries(reporter_env, output):
-        reported = msgspec.structs.replace(reported or TestResults(), canaries_ok=False)
     reporter_started = reporting.has_reporter_started(reporter_env)
     test_run = TestRun(
         command=test,
@@ -319,6 +312,18 @@ async def _run_test_command(
             "`test_timeout` in .waggle.toml",
         )
     return test_run
+
+
+def _read_results(reporter_env: ReporterEnv, log: str) -> TestResults | None:
+    """Return what the reports of a finished command say, or else its output in `log`."""
+    output = read_last_lines(log, OUTPUT_LINES_MAX)
+    reported = reporting.read_results(reporter_env)
+    if reported is None:
+        reported = _parse_output_summary(log, output)
+    is_refused = reported is not None and reported.refusal
+    if not is_refused and reporting.complains_about_canaries(reporter_env, output):
+        return msgspec.structs.replace(reported or TestResults(), canaries_ok=False)
+    return reported
 
 
 def _count_failed_connections(counters_path: str) -> int:
