@@ -406,7 +406,7 @@ def _list_tests_that_fail_in_probe(
     }
     failing = probe.failing - static_checks
     proving = find_fixed_tests(probe, own) & own.outcomes.keys() & failing
-    if failing - probe.failing_cases:  # new tests that are missing did not build
+    if failing:  # new tests that are missing did not build
         proving |= own.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
     return proving
 

@@ -146,6 +146,11 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
         {"base": "+a", "own": "+a +n", "old": "+a", "probe": make_unloaded_suite()},
         "verified",
     ),
+    "new test does not build behind a known failure": (
+        CODE_AND_NEW_TEST,
+        {"base": "-a", "own": "-a +n", "old": "-a", "probe": "-a"},
+        "verified",
+    ),
     "new test passes anyway": (
         CODE_AND_NEW_TEST,
         {"base": "+a", "own": "+a +n", "old": "+a", "probe": "+n"},

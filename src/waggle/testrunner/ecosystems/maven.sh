@@ -30,6 +30,10 @@ failure='There (are test failures|was a timeout)|for the individual test results
 if [ "$status" = 0 ] && LC_ALL=C grep -aqE "$failure" "$log"; then
     echo "waggle: tests failed; Maven was told to continue so that it tests the other modules too"
     status=1
+elif LC_ALL=C grep -aqE "$failure" "$log" &&
+    LC_ALL=C grep -a 'Failed to execute goal' "$log" | LC_ALL=C grep -aqvE 'surefire|failsafe'; then
+    # Otherwise an excused test would explain the exit status, and hide a module that does not build.
+    echo '{"test": "Maven build", "result": "failed", "unloaded": "a goal failed"}' >>"$EXAM_REPORT"
 fi
 rm -f "$log" "$log.status"
 exit "$status"

@@ -145,3 +145,12 @@ def test_failure_hides_no_dependent_module_and_tests_can_be_selected(tmp_path: P
     assert results is not None, output
     assert results.outcomes == {selected: "passed"}
     assert results.canaries_ok is True
+
+
+def test_failing_test_does_not_hide_a_module_that_does_not_build(tmp_path: Path) -> None:
+    require_program("mvn")
+    write_files(tmp_path, {**make_modules(), "app/src/main/java/Broken.java": "class {"})
+    _, output, results = run_tests(tmp_path, MAVEN, **QUICK)
+    assert results is not None, output
+    assert set(results.failing) == {"com.example.SumsTest.adds", "Maven build"}
+    assert list(results.unloaded) == ["Maven build"]
