@@ -126,13 +126,6 @@ def check(
     selected = lookup.load_candidate(context, candidate)
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
-    if selected.commit is None or selected.base is None:
-        raise WaggleError(
-            "invalid",
-            "cannot test this candidate: it is not a commit",
-            "Use `waggle vote` instead.",
-        )
-    leaderboard.require_candidate_files(space, selected)
     directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
     try:
         suite = build_task_suite(
@@ -145,6 +138,7 @@ def check(
             timeout_s=timeout,
         )
         _require_test_commands(context, candidate, suite.commands)
+        _require_commit(context, selected)
         # Any test can be made to fail with a custom timeout, so such a run is only advisory.
         ranked_commands = task.body.tests if timeout is None else ()
         result = context.run_async(_run_check(context, suite, task, selected, ranked_commands))
@@ -176,6 +170,16 @@ def _require_test_commands(context: Context, candidate: str, commands: Sequence[
             if context.may_specify_programs
             else f"Review it with `waggle diff {shorten_id(candidate)}` and vote instead.",
         )
+
+
+def _require_commit(context: Context, candidate: Standing) -> None:
+    if candidate.commit is None or candidate.base is None:
+        raise WaggleError(
+            "invalid",
+            "cannot test this candidate: it is not a commit",
+            "Use `waggle vote` instead.",
+        )
+    leaderboard.require_candidate_files(context.space, candidate)
 
 
 async def _run_check(
