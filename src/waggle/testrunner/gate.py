@@ -172,7 +172,8 @@ class _GateRuns:
         if request.run == "mutated":
             self.mutation = await self._check_mutated_tests(evidence)
             if self.mutation is None:
-                return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, _NO_MUTATION))
+                caveat = (_NO_MUTATION,) if self.suite_runner.commands else ()
+                return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, *caveat))
             return replace(evidence, fooled_tests=self.mutation.fooled_tests)
         if request.run == "reads":
             reads = {name: result.reads for name, result in evidence.runs["own"].commands.items()}

@@ -433,7 +433,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
         added_packages=_limit_names(evidence.added_packages, sort=False),
-        caveats=_limit_names(evidence.caveats, sort=False),
+        caveats=() if verdict.kind == "failed" else _limit_names(evidence.caveats, sort=False),
         flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
     )
     base, own = evidence.runs.get("base"), evidence.runs.get("own")
