@@ -74,7 +74,7 @@ def test_candidates_are_compared(web_project: WebProject, task: str) -> None:
     assert html.index("zebulon") < html.index("quentin"), "the right one leads"
     tooltips = [unescape(item) for item in re.findall(r"<title>(Sums[^<]+)</title>", html)]
     assert "Sums: small fixed" in tooltips
-    assert "Sums: halves still fails. 0.5 != 1.5" in tooltips
+    assert "Sums: halves still fails. AssertionError: 0.5 != 1.5" in tooltips
     # Both changes appear at the base line that they belong to.
     rows = re.findall(r"<tr><td class=\"n\">(\d*)</td>(.*?)</tr>", html, re.DOTALL)
     kinds = [(number, re.findall(r'<td class="(\w+) [lr]"', row)) for number, row in rows]
