@@ -181,7 +181,12 @@ class _GateRuns:
                 self.suite_runner, self.commit, reads, evidence.change.code
             )
             caveats = (*seen.caveats, *evidence.caveats)
-            return replace(evidence, unseen_change=seen.review_reason, caveats=caveats)
+            return replace(
+                evidence,
+                unseen_change=seen.review_reason,
+                was_change_loaded=seen.was_loaded,
+                caveats=caveats,
+            )
         tested = await self._perform_run(request.run, evidence)
         if request.run == "own":
             self.own = tested

@@ -86,6 +86,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """Tests that still pass after their expected values were made wrong; None if not run yet."""
     unseen_change: str | None = None
     """Why the tests did not see the change, or "" if nothing shows that; None if not known yet."""
+    was_change_loaded: bool = False
+    """Whether other tests than those of its package loaded it."""
     missing_check: str = ""
     """Which of the task's tests cannot run on this device."""
     caveats: tuple[str, ...] = ()
@@ -349,6 +351,8 @@ def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
         return None
     if evidence.unseen_change is None:
         raise _RunNeededError(RunRequest("reads"))
+    if evidence.unseen_change and evidence.was_change_loaded:
+        return _make_needs_review_verdict(evidence.unseen_change)
     return _make_untested_verdict(evidence.unseen_change) if evidence.unseen_change else None
 
 

@@ -58,6 +58,8 @@ class Visibility(Struct, frozen=True, kw_only=True):
     review_reason: str = ""
     """Why a pass says nothing about the change, or "" if there is no such reason."""
     caveats: tuple[str, ...] = ()
+    was_loaded: bool = False
+    """Whether a command did load every changed source file, and no old build of it."""
 
 
 class _Confirmations:
@@ -90,7 +92,9 @@ async def check_change_was_seen(
         unread = tree.layout.list_unread_sources(observed, sources)
         label = f"no test loaded {format_truncated_list(unread, NAMES_MAX)}"
         reason = await tree.explain_review(observed, sources)
-        return Visibility(review_reason=reason, caveats=(label,) if unread else ())
+        was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(observed, sources))
+        caveats = (label,) if unread else ()
+        return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
     # Candidates that are layered over a shared checkout cannot be observed, but their base was.
     shared = suite_runner.environments.base_env.shared_checkout
     base = suite_runner.find_cached_result(shared.base) if shared else None
