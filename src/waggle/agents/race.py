@@ -116,6 +116,7 @@ class Race:
             lambda message: self._emit("set_up", command=message.removeprefix("running ")),
         )
         self._suite = SuiteRunner(space, self._environments, settings, options.directory)
+        self._suite.race_task = task.id
 
     async def run(self) -> list[str]:
         """Run whatever is missing, and return what changed in the user's repository meanwhile.

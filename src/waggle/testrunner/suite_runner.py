@@ -69,6 +69,8 @@ class SuiteRunner:
         self.settings = settings
         self.commands = settings.commands
         self.directory = directory
+        self.race_task: str | None = None
+        """The race whose directory gets the logs, for `clean` to free. It stores no result."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
         self._baseline: Mapping[str, CommandResult] = {}
         """Shows how much reporting each command tolerates, and how many tests it has."""
@@ -290,7 +292,8 @@ class SuiteRunner:
     def _store_result(self, commit: str, tested: TestedTree) -> TestedTree:
         if tested.suite.setup_error:  # often the network, so the next request tries again
             return tested
-        baselines.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
+        if self.race_task is None:
+            baselines.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
         return self._cache_result(commit, tested)
 
     def _cache_result(self, commit: str, tested: TestedTree) -> TestedTree:
@@ -314,7 +317,7 @@ class SuiteRunner:
 
     def _reserve_checkout_and_log_paths(self, commit: str, purpose: str) -> tuple[str, str]:
         """Return an unused directory for the checkout and the prefix for its logs."""
-        notes = self.space.get_run_path(self.compute_notes_name(commit))
+        notes = self.space.get_run_path(self.race_task or self.compute_notes_name(commit))
         os.makedirs(notes, exist_ok=True)
         logs = tempfile.mkdtemp(prefix=f"{purpose}-", dir=notes)
         return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(
@@ -330,7 +333,7 @@ class SuiteRunner:
             "partial": partial,
             "duration_ms": sum(test_run.ended.duration_ms for test_run in test_runs),
         }
-        path = self.space.get_run_path(*TIMINGS)
+        path = self.space.get_run_path(self.race_task or TIMINGS[0], TIMINGS[1])
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "ab") as file:
             file.write(msgspec.json.encode(row) + b"\n")

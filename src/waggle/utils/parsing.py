@@ -20,6 +20,11 @@ NESTING_MAX = 100
 _DECODERS: dict[object, Any] = {}
 _DECODER_LOCK = allocate_lock()
 _PYTHON_PARSER_LOCK = allocate_lock()
+if hasattr(os, "register_at_fork"):  # a child must not inherit a lock that another thread holds
+    for _lock in (_DECODER_LOCK, _PYTHON_PARSER_LOCK):
+        os.register_at_fork(
+            before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release
+        )
 _NESTED_TOO_DEEPLY = f"it is nested too deeply; the limit is {NESTING_MAX} levels"
 _KEY_PART = r"""\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+"""
 

@@ -354,7 +354,11 @@ def test_secret_reaches_no_child_process_or_output(fleet: Fleet) -> None:
     hook.write_text(f"#!/bin/sh\nenv >> {seen}\n")
     hook.chmod(0o755)
     outcome = fleet.work(
-        worker, "--test", f"env >> {seen}", WAGGLE_INVITE=secret, COPY=f"is {secret}"
+        worker,
+        "--test",
+        f"cat /proc/self/environ >> {seen}",
+        WAGGLE_INVITE=secret,
+        COPY=f"is {secret}",
     )
     assert outcome.status == 0, outcome
     assert "WAGGLE_PROMPT" in seen.read_text()

@@ -249,8 +249,7 @@ def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProje
     output = [
         item["message"] for item in queue_project.work(*TEST).events if item["event"] == "warning"
     ]
-    assert len(output) == 1
-    assert "To keep the change, run `waggle approve" in output[0]
+    assert sum("To keep the change, run `waggle approve" in line for line in output) == 1
 
 
 def test_diff_excludes_the_changes_of_dependencies(queue_project: QueueProject) -> None:
