@@ -600,3 +600,8 @@ def test_command_uses_the_environment_that_the_setup_creates(
 ) -> None:
     assert adapt_to_setup(setup, "python -m pytest") == command
     assert adapt_to_setup(setup, "npm test") == "npm test"
+
+
+def test_a_vitest_helper_that_imports_node_test_is_no_reason_to_run_node(tmp_path: Path) -> None:
+    helper = "import { beforeEach } from 'node:test'\nimport { vi } from 'vitest'\n"
+    assert list_commands(tmp_path, {"package.json": "{}", "src/_test.ts": helper}) == []

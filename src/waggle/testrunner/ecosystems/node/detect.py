@@ -22,6 +22,8 @@ _MANAGER_BY_LOCK_FILE = {
 }
 _TEST_FILE = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]test\.[cm]?[jt]s$")
 _RUNNERS = {"vitest": "vitest run", "jest": "jest", "mocha": "mocha", "ava": "ava"}
+_RUNNER_IMPORT = re.compile(r"""["'](?:vitest|@jest/globals)["']""")
+"""Shows that a file belongs to another runner, even if an editor has also imported `node:test`."""
 _DEPENDENCY_KEYS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
 _RECURSIVE_PNPM = re.compile(r"pnpm(?: --[\w=-]+)* (?:-r|--recursive)(?!.*bail)(?: [\w:=-]+)+")
 _OTHER_ECOSYSTEM_COMMAND = re.compile(
@@ -175,7 +177,8 @@ def find_fallback_test_command(project: Project) -> TestCommand | None:
     builtin_tests = [
         name
         for name in tests[:SOURCES_MAX]
-        if re.search(r"""["']node:test["']""", project.read_text(name))
+        if re.search(r"""["']node:test["']""", text := project.read_text(name))
+        and not _RUNNER_IMPORT.search(text)
     ]
     return (
         TestCommand(
