@@ -29,7 +29,7 @@ from waggle.testrunner.setup_inputs import SCRIPT_CHARS_MAX, SetupInputs, find_s
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
 _SAMPLE_PROJECT = re.compile(
-    r"(?:^|/)(?:tests?|__tests__|testdata|_*fixtures?_*|examples?|templates?|vendor|node_modules)/"
+    r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
 """Manifests in such directories are usually data, and often cannot be installed."""
 

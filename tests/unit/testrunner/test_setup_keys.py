@@ -172,6 +172,11 @@ def test_changed_dependencies_get_the_locked_install_where_there_is_one(yard: Ho
     assert plan.uninstalled == ("requirements-copy.txt", "tests/fixtures/package.json")
 
 
+def test_an_example_that_the_toolchain_ignores_is_not_installed(yard: Host) -> None:
+    commit = commit_aside(yard, {"_examples/a/go.mod": "module x\nrequire example.org/a v1.0.0\n"})
+    assert make_planner(yard, None, "go").plan_setup(commit).command is None
+
+
 def test_uncommitted_dependencies_of_the_user_count(yard: Host) -> None:
     yard.write({"package.json": '{"dependencies": {"only-here": "1"}}'})
     assert make_planner(yard, None, "npm").plan_setup(yard.base).command is not None
