@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from functools import partial
 from typing import Annotated, cast, get_args
 
 from msgspec import Struct
@@ -15,6 +16,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox import backend
 from waggle.sandbox.backend import SandboxChoice
 from waggle.sandbox.policy import SandboxPolicy
+from waggle.sandbox.services.spec import Services
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.store import invitation_secret, operator_key
 from waggle.testrunner.runner import TestEnvironment
@@ -105,6 +107,7 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
         allowed_hosts=allow_list.resolve_allowed_hosts(
             context, options.network, options.policy_commit
         ),
+        services=load_services(context, options.policy_commit),
     )
     choice = _resolve_choice(context, options)
     sandbox = backend.select_sandbox(
@@ -115,8 +118,24 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
         sandbox=sandbox,
         environ=context.environ,
         now_ms=context.runtime.now_ms,
+        entropy=context.runtime.entropy,
+        warn=partial(context.emit, "warning"),
     )
     return _apply_forge_restrictions(context, options, test_env)
+
+
+def load_services(context: Context, policy_commit: str | None) -> Services | None:
+    """Return the services of `policy_commit`, or else of the user's checkout. Raise `invalid`.
+
+    An uncommitted file can turn services on, so that the user's data is safe as soon as the table
+    is written, but cannot change committed ones.
+    """
+    repository = context.cwd_repository
+    commit = policy_commit or allow_list.find_head_commit(context)
+    project = work_policy.read_service_policy(repository, commit) if commit else None
+    if policy_commit is None and project is None:
+        project = work_policy.parse_service_policy(allow_list.read_checkout_file(context))
+    return project and work_policy.load_services(repository, project, commit)
 
 
 def _list_secret_files(context: Context) -> list[str]:

@@ -20,6 +20,7 @@ scrubbing      overwrites the credentials that a setup command left behind
 withheld       what a sandbox withholds, and which of it may explain a failure
 landlock       a launcher that applies Landlock restrictions
 network/       the network allow-list and its proxy
+services/      the databases and other servers that every program gets for itself
 ports          forwards selected ports into a sandbox without network access
 fallback       runs programs in copies if no sandbox is available
 run_copies     gives such a run its copies of ignored files and environments

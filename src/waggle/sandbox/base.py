@@ -71,6 +71,8 @@ class ProgramStart(Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
     cwd: str
     env: dict[str, str]
+    fds: tuple[int, ...] = ()
+    """The descriptors that it inherits."""
 
 
 class Sandbox(abc.ABC):
@@ -120,6 +122,26 @@ class Sandbox(abc.ABC):
     def has_network_namespace(self) -> bool:
         """Whether a program under the network allow-list gets a network of its own."""
         return self.capabilities.has_private_network
+
+    @property
+    def has_service_network(self) -> bool:
+        """Whether services are declared, and every program has a network of its own for them."""
+        return self.policy.services is not None and self.has_network_namespace
+
+    @property
+    def has_own_ports(self) -> bool:
+        """Whether a test run has a loopback interface of its own."""
+        return self.capabilities.has_private_network or self.has_service_network
+
+    @property
+    def is_proxied(self) -> bool:
+        """Whether agents and the setup command reach other hosts only through the proxy."""
+        return self.policy.allowed_hosts is not None or self.has_service_network
+
+    @property
+    def can_deny_ports(self) -> bool:
+        """Whether a program on this machine's network can be kept from connecting to a port."""
+        return False
 
     def describe_network_gaps(self) -> str:
         """Return what programs can reach despite a network allow-list, or "" if nothing."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from waggle.sandbox.services.spec import Services
+
 
 class ProxyEndpoint(Struct, frozen=True, kw_only=True):
     """Where one program finds the allow-list's proxy."""
@@ -21,6 +23,25 @@ class ProxyEndpoint(Struct, frozen=True, kw_only=True):
     def reachable_ports(self) -> tuple[int, ...]:
         """The loopback ports that a program needs if it shares this machine's network."""
         return (self.port, *self.local_ports, *self.own_ports)
+
+
+class SupervisorEndpoint(Struct, frozen=True, kw_only=True):
+    """How one program reaches its own services.
+
+    The backend runs services/supervisor.py around the program, inside all confinement. That script
+    finds unprivileged.py beside itself, and landlock.py in the directory above.
+    """
+
+    args: tuple[str, ...]
+    """The supervisor's arguments before the program's command."""
+    forwarded_ports: dict[int, int] = {}
+    """In a private network: the port of this machine behind each port of an outside service."""
+    own_ports: tuple[int, ...] = ()
+    """On a shared network: the ports of the program's services."""
+    denied_ports: tuple[int, ...] = ()
+    """On a shared network: the services' usual ports, where the developer's servers listen."""
+    socket_dir: str | None = None
+    """A directory of the run to mount where PostgreSQL's clients look for its socket."""
 
 
 class SandboxPolicy(Struct, frozen=True, kw_only=True):
@@ -44,6 +65,10 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     """The hosts that agents and setup can reach besides the defaults. None is an open network."""
     proxy: ProxyEndpoint | None = None
     """The running proxy for `allowed_hosts`. Without it, a program reaches no host at all."""
+    services: Services | None = None
+    """The services of which each program gets its own instances."""
+    supervisor: SupervisorEndpoint | None = None
+    """The prepared services of one program."""
 
 
 def deny_all_keys(_name: str) -> bool:

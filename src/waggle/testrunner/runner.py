@@ -109,6 +109,10 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """The baseline's compiled dependencies, of which each test run gets a copy."""
     now_ms: Callable[[], int] = lambda: 0
     """The wall clock, which tells when a client's login expires."""
+    entropy: Callable[[int], bytes] = bytes
+    """Returns that many random bytes, for the ids and passwords of services."""
+    warn: Callable[[str], None] = lambda _message: None
+    """Tells the user about a service that failed without ending a run."""
 
     @property
     def home(self) -> str:

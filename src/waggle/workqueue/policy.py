@@ -20,6 +20,8 @@ from waggle.agents import acp, clients
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox.network import hosts
+from waggle.sandbox.services import spec as service_spec
+from waggle.sandbox.services.spec import SERVICES_MAX, Service, Services, TrySettings
 from waggle.state.task_entries import Line
 from waggle.utils.files import decode_text
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
@@ -50,7 +52,7 @@ SECONDS_MAX = 10_000_000
 """The longest allowed timeout: about four months."""
 TEST_SETTINGS = (
     "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
-    "placeholder_tests",
+    "placeholder_tests", "services",
 )  # fmt: skip
 """The settings that a race uses too, besides `network`."""
 Dollars = Annotated[float, Meta(ge=0)]
@@ -95,11 +97,22 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """The hosts that agents can reach besides the defaults. If unset, their network is open."""
     forge: ForgeSettings | None = None
     """The forge whose labelled issues become tasks, and which gets their pull requests."""
+    services: Annotated[dict[str, Service], Meta(max_length=SERVICES_MAX)] = {}
+    """The servers of which every agent and test run gets its own instances."""
+    try_: TrySettings | None = msgspec.field(default=None, name="try")
+    """How to start the application for `waggle try`."""
 
     def explain_required_review(self, changed: Iterable[str]) -> str:
         """Return why a change to these paths needs a person's approval, or "" if it does not."""
-        protected = filter_protected_paths(changed, (POLICY_FILE, *self.review))
+        paths = list(changed)
+        protected = filter_protected_paths(paths, (POLICY_FILE, *self.review))
+        protected = list(dict.fromkeys([*protected, *self.filter_service_files(paths)]))
         return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
+
+    def filter_service_files(self, paths: Iterable[str]) -> list[str]:
+        """Return those of `paths` that a service uses outside the sandbox."""
+        files = {path for service in self.services.values() for path in service.files}
+        return [path for path in paths if path in files]
 
 
 class LoadedPolicy(Struct, frozen=True, kw_only=True):
@@ -117,7 +130,7 @@ def read_policy(repository: Repository, commit: str) -> LoadedPolicy:
 
     Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
     """
-    data = _read_policy_file(repository, commit)
+    data = _read_regular_file(repository, commit, POLICY_FILE)
     if data is None:
         raise _make_policy_error(commit, 0, "it is not a regular file")
     return parse_policy(data, commit)
@@ -127,10 +140,11 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     """Return the policy in the content of a policy file, as `read_policy` does."""
     text, document = _parse_policy_file(data, commit)
     _require_valid_network(text, document, commit)
-    for name in WorkPolicy.__struct_fields__:
+    for name in WorkPolicy.__struct_encode_fields__:
         if _is_in_table(name, document):  # as an unknown setting, it would have no effect
             line = _find_first_matching_line(text, partial(_is_in_table, name))
             raise _make_policy_error(commit, line, f"{name} must come before any [table]")
+    _require_valid_services(text, document, commit)
     problem = _find_policy_error(document)
     if problem is not None:
         raise _make_policy_error(
@@ -150,9 +164,37 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     return LoadedPolicy(policy=msgspec.convert(document, WorkPolicy), warnings=tuple(unknown))
 
 
+def read_service_policy(repository: Repository, commit: str) -> WorkPolicy | None:
+    """Return the policy in `commit` if it declares services. Raise `invalid`."""
+    return parse_service_policy(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
+
+
+def parse_service_policy(data: bytes, commit: str = "") -> WorkPolicy | None:
+    """Return the policy in `data` if it declares services. Otherwise it need not be valid."""
+    if b"services" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+        return None
+    policy = parse_policy(data, commit).policy
+    return policy if policy.services else None
+
+
+def load_services(repository: Repository, policy: WorkPolicy, commit: str) -> Services | None:
+    """Return the services of `policy` with their files in `commit`. Raise `invalid`."""
+    files = {}
+    for name, service in policy.services.items():
+        for path in service.files:
+            content = _read_regular_file(repository, commit, path) if commit else None
+            if not content:
+                problem = f"services.{name}: {path} is empty, or not a committed regular file"
+                raise _make_policy_error(commit, 0, problem)
+            files[path] = content
+    return (
+        Services(declared=policy.services, commit=commit, files=files) if policy.services else None
+    )
+
+
 def read_allowed_hosts(repository: Repository, commit: str) -> tuple[str, ...] | None:
     """Return the `network` setting in `commit`, or None if it has none. Raise `invalid`."""
-    return parse_allowed_hosts(_read_policy_file(repository, commit) or b"", commit)
+    return parse_allowed_hosts(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
 
 
 def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None:
@@ -164,9 +206,9 @@ def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None
     return tuple(document["network"]) if "network" in document else None
 
 
-def _read_policy_file(repository: Repository, commit: str) -> bytes | None:
+def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes | None:
     """Return the file's content, which is empty if it is missing. Return None for a symlink."""
-    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", POLICY_FILE)
+    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", path)
     if not row:
         return b""
     mode, _, blob = row.partition(b"\t")[0].decode().split(" ")
@@ -212,12 +254,46 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
             raise _make_policy_error(commit, line, f"network: {error}") from error
 
 
+def _require_valid_services(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` for a mistake in `[services]` or `[try]`.
+
+    An unknown key is a mistake too: a misspelt one could leave the developer's server in use.
+    """
+    names = document["services"] if isinstance(document.get("services"), dict) else {}
+    tables: list[tuple[tuple[str, ...], type[Struct]]] = [(("try",), TrySettings)]
+    for path, kind in [*tables, *((("services", name), Service) for name in names)]:
+        find_error = partial(_find_table_error, path, kind)
+        if problem := find_error(document):
+            line = _find_first_matching_line(text, lambda prefix: find_error(prefix) == problem)  # noqa: B023 - called in this iteration
+            raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")
+    declared = msgspec.convert(names, dict[str, Service])
+    if invalid := service_spec.find_invalid_service(declared):
+        name, problem = invalid
+        line = _find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
+        raise _make_policy_error(commit, line, f"services.{sanitize_line(name)}: {problem}")
+
+
+def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping[str, Any]) -> str:
+    table: Any = document
+    for key in path:
+        if (table := table.get(key)) is None:
+            return ""
+    if isinstance(table, dict) and (misplaced := table.keys() & WorkPolicy.__struct_fields__):
+        return f"{min(misplaced)} must come before any [table]"
+    try:
+        msgspec.convert(table, kind)
+    except msgspec.ValidationError as error:
+        return describe_validation_error(error)
+    return ""
+
+
 def _has_network_setting(document: Mapping[str, Any]) -> bool:
     return "network" in document or _is_in_table("network", document)
 
 
 def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
-    return any(isinstance(table, Mapping) and name in table for table in document.values())
+    tables = (table for key, table in document.items() if key != "services")  # it has free names
+    return any(isinstance(table, Mapping) and name in table for table in tables)
 
 
 def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
@@ -235,7 +311,7 @@ def _find_policy_error(document: Mapping[str, Any]) -> str | None:
     if "forge" in document and (problem := find_invalid_setting(document["forge"])):
         return problem
     try:
-        policy = msgspec.convert({**document, "forge": None}, WorkPolicy)
+        policy = msgspec.convert({**document, "forge": None, "try": None}, WorkPolicy)
     except msgspec.ValidationError as error:
         return describe_validation_error(error)
     for glob in policy.review:
@@ -265,7 +341,7 @@ def _is_known_client(agent: str) -> bool:
 
 
 def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
-    unknown = document.keys() - {*WorkPolicy.__struct_fields__}
+    unknown = document.keys() - {*WorkPolicy.__struct_encode_fields__}
     for table, struct in (("budget", Budget), ("forge", ForgeSettings)):
         names = document.get(table, {}).keys() - {*struct.__struct_fields__}
         unknown |= {f"{table}.{name}" for name in names}
@@ -389,6 +465,7 @@ def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
 
 def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
     settings = msgspec.structs.asdict(policy)
+    settings["try"] = settings.pop("try_")
     for table in ("budget", "forge"):
         if (struct := settings.pop(table)) is not None:
             values = msgspec.structs.asdict(struct)
@@ -397,7 +474,7 @@ def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
 
 
 def _format_setting(name: str, value: object) -> str:
-    is_unset = value is None or (value == () and name != "network")
+    is_unset = value is None or (value in ((), {}) and name != "network")
     return "unset" if is_unset else msgspec.json.encode(value).decode()
 
 
