@@ -15,10 +15,9 @@ from typing import Any
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.project_files import Project, get_nested
-from waggle.utils.parsing import NESTING_MAX
+from waggle.utils.parsing import parse_yaml
 
 FILES_MAX = 50
-FILE_CHARS_MAX = 200_000
 ITEMS_MAX = 200
 """Maximum number of jobs in a file, and of steps in a job. An alias can repeat a list cheaply."""
 EXTENDS_MAX = 11
@@ -68,17 +67,10 @@ def _find_files(project: Project, patterns: Iterable[str]) -> list[str]:
 
 
 def _read_yaml(project: Project, file: str) -> dict[str, Any] | None:
-    import yaml  # imported lazily: most commands read no workflow
-
-    text = project.read_text(file)
-    if len(text) > FILE_CHARS_MAX or re.search(rf"(?:[\[{{]\s*){{{NESTING_MAX}}}", text):
-        return None
     try:
-        # BaseLoader builds only strings, lists and dicts, and shares what an alias repeats.
-        documents = list(yaml.load_all(text, yaml.BaseLoader))
-    except (yaml.YAMLError, RecursionError):  # the caller names the file
+        return parse_yaml(project.read_text(file))
+    except ValueError:  # the caller names the file
         return None
-    return _as_dict(documents[-1] if documents else None)
 
 
 def _as_dict(value: object) -> dict[str, Any]:

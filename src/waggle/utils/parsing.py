@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
+YAML_CHARS_MAX = 200_000
 _DECODERS: dict[object, Any] = {}
 _DECODER_LOCK = allocate_lock()
 _PYTHON_PARSER_LOCK = allocate_lock()
@@ -72,6 +73,29 @@ def parse_json(text: str | bytes) -> Any:  # noqa: ANN401 - any JSON value
     import json
 
     return parse_nested(json.loads, text)
+
+
+def parse_yaml(text: str) -> dict[str, Any]:
+    """Return the last YAML document, or {} if it is not a mapping. Raise ValueError."""
+    documents = parse_yaml_documents(text)
+    return documents[-1] if documents and isinstance(documents[-1], dict) else {}
+
+
+def parse_yaml_documents(text: str) -> list[Any]:
+    """Parse YAML into strings, lists and dicts; raise ValueError if it is malformed or too large.
+
+    Merge keys are not applied. What an alias repeats is shared, so a walk must limit its steps.
+    """
+    import yaml
+
+    if len(text) > YAML_CHARS_MAX:
+        raise InputLimitError(f"it is longer than the limit of {YAML_CHARS_MAX:,} characters")
+    if re.search(rf"(?:[\[{{]\s*){{{NESTING_MAX}}}", text):
+        raise InputLimitError(_NESTED_TOO_DEEPLY)
+    try:
+        return list(yaml.load_all(text, yaml.BaseLoader))
+    except (yaml.YAMLError, RecursionError) as error:
+        raise ValueError(f"it is not valid YAML: {' '.join(str(error).split())}") from error
 
 
 def decode_json(data: str | bytes, value_type: type[T]) -> T:
