@@ -36,4 +36,4 @@ class DeniedHosts:
         if host not in self.hosts and len(self.hosts) < DENIED_HOSTS_MAX:
             self.hosts = (*self.hosts, host)
             write_private_file(self._path, msgspec.json.encode(self.hosts).decode())
-            self._warn(f"{self._agent}: the network allow-list denied {host}")
+            self._warn(f"{self._agent}: {describe_denied_hosts([host])}")

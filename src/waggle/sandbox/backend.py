@@ -97,9 +97,10 @@ def select_sandbox(
 def describe_isolation(sandbox: Sandbox) -> str:
     """Return the message that tells the user before a race how agents are isolated."""
     message = _describe_file_access(sandbox)
-    if sandbox.capabilities.has_private_network:
+    if sandbox.has_own_ports and not sandbox.policy.ports:
         return message
-    return f"{message} Test runs share this machine's ports, so they take turns, also across races."
+    shared = "the ports that you granted" if sandbox.has_own_ports else "this machine's ports"
+    return f"{message} Test runs share {shared}, so they take turns, also across races."
 
 
 def _describe_file_access(sandbox: Sandbox) -> str:

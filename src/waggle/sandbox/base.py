@@ -6,6 +6,7 @@ import abc
 import copy
 import os
 import shutil
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar, Literal, Self
 
@@ -20,6 +21,11 @@ from waggle.worktree.run_dirs import Worktree, remove_run_dir
 BackendName = Literal["bubblewrap", "seatbelt", "container", "copies", "none"]
 BROKER_VARIABLE = "WAGGLE_DOOR"
 """The variable with the path of the socket through which agents reach waggle."""
+SCRIPT_PYTHON = (os.path.realpath(sys.executable), "-I", "-S")
+"""Runs waggle's standalone scripts outside any virtual environment, which an agent may remove."""
+SCRIPTS_DIR = os.path.dirname(__file__)
+SUPERVISOR_SCRIPTS = ("services/supervisor.py", "services/unprivileged.py")
+"""The services' supervisor and what it starts, relative to SCRIPTS_DIR."""
 
 
 class Capabilities(Struct, frozen=True, kw_only=True):
@@ -146,6 +152,16 @@ class Sandbox(abc.ABC):
     def describe_network_gaps(self) -> str:
         """Return what programs can reach despite a network allow-list, or "" if nothing."""
         return ""
+
+    def build_supervisor_argv(self, scripts_dir: str = SCRIPTS_DIR) -> tuple[str, ...]:
+        """Return the command that runs a program with its services, if it has any.
+
+        It goes directly before the program. `scripts_dir` is SCRIPTS_DIR as the program sees it.
+        """
+        if self.policy.supervisor is None:
+            return ()
+        script = os.path.join(scripts_dir, SUPERVISOR_SCRIPTS[0])
+        return (*SCRIPT_PYTHON, script, *self.policy.supervisor.args)
 
     def with_policy(self, policy: SandboxPolicy) -> Self:
         """Return the same sandbox with another `policy`."""

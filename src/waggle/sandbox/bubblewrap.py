@@ -11,7 +11,6 @@ from __future__ import annotations
 import functools
 import glob
 import os
-import sys
 import sysconfig
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal
@@ -22,6 +21,9 @@ from waggle.git.locate import Repository
 from waggle.sandbox import host_tools, landlock, mounts, object_snapshot, ports, symlinks
 from waggle.sandbox.base import (
     BROKER_VARIABLE,
+    SCRIPT_PYTHON,
+    SCRIPTS_DIR,
+    SUPERVISOR_SCRIPTS,
     Capabilities,
     ProgramStart,
     Sandbox,
@@ -51,6 +53,7 @@ SANDBOX_RUNTIME_DIR = "/run/waggle"
 _RUN_TMP_DIR = os.path.join(SANDBOX_RUNTIME_DIR, "tmp")
 """Where the run's temporary directory is visible even if the user's /tmp is mounted over /tmp."""
 _HANDOVER_SOCKET = f"{SANDBOX_RUNTIME_DIR}/proxy"
+_POSTGRES_SOCKET_DIR = "/run/postgresql"
 _BWRAP_BASE_ARGS = (
     "bwrap", "--die-with-parent", "--new-session", "--unshare-pid", "--unshare-ipc",
     "--unshare-uts", "--unshare-cgroup-try", "--cap-drop", "ALL",
@@ -60,8 +63,6 @@ _BWRAP_BASE_ARGS = (
 Without its own session, a sandbox could inject input into the user's terminal. Without dropping
 capabilities, a sandbox started by root could regain access to the disk.
 """
-_PYTHON = (os.path.realpath(sys.executable), "-I", "-S")
-"""Runs waggle's standalone scripts outside any virtual environment, which an agent may remove."""
 _SYSTEM_RUNTIME_PATHS = (
     "/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager/resolv.conf",
     "/run/current-system", "/run/opengl-driver",
@@ -226,6 +227,7 @@ class BubblewrapSandbox(Sandbox):
         )
         self._mount_settings(table, tree, settings_files, env)
         self._mount_repository(table, tree)
+        self._mount_supervisor(table)
         if not network or self.policy.registry_credentials:
             self._mask_client_settings(table, tree)
         self._mount_moved_dirs(table, tree, env)
@@ -250,15 +252,19 @@ class BubblewrapSandbox(Sandbox):
             env[BROKER_VARIABLE] = f"{SANDBOX_RUNTIME_DIR}/door"
         require_on_path(argv[0], env)
         user_args = ("--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid()))
+        forwarded = self.policy.map_forwarded_ports(network=network)
+        inner_forwarder = (*SCRIPT_PYTHON, f"{SANDBOX_RUNTIME_DIR}/ports.py")
         sandbox_argv = [
-            *(() if network else self._build_port_forwarder_argv("outside")),
+            *ports.build_forwarder_argv((*SCRIPT_PYTHON, ports.__file__), forwarded, "outside"),
             *self._build_overlay_argv(table.create_overlay_dirs_and_get_args()),
             *_BWRAP_BASE_ARGS,
-            *(() if network and self.policy.allowed_hosts is None else ("--unshare-net",)),
+            *(() if network and not self.is_proxied else ("--unshare-net",)),
             *table.build_bwrap_args(),
             *(user_args if self.use_user_namespace else ()),
             *("--remount-ro", "/", "--chdir", cwd, "--"),
-            *(self._build_network_argv() if network else self._build_port_forwarder_argv("inside")),
+            *(self._build_network_argv() if network else ()),
+            *ports.build_forwarder_argv(inner_forwarder, forwarded, "inside"),
+            *self.build_supervisor_argv(SANDBOX_RUNTIME_DIR),
         ]
         return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.run_dir, env=env)
 
@@ -268,13 +274,17 @@ class BubblewrapSandbox(Sandbox):
             return _build_socket_blocker_argv()
         proxy = structs.replace(self.policy.proxy, handover_socket=_HANDOVER_SOCKET)
         arguments = confinement.build_launcher_args("listen", proxy)
-        return (*_PYTHON, f"{SANDBOX_RUNTIME_DIR}/launcher.py", *arguments)
+        return (*SCRIPT_PYTHON, f"{SANDBOX_RUNTIME_DIR}/launcher.py", *arguments)
 
-    def _build_port_forwarder_argv(self, side: Literal["outside", "inside"]) -> tuple[str, ...]:
-        """Return the command that forwards the ports that tests may reach, if there are any."""
-        program = ports.__file__ if side == "outside" else f"{SANDBOX_RUNTIME_DIR}/ports.py"
-        port_list = ",".join(str(port) for port in self.policy.ports)
-        return (*_PYTHON, program, port_list, side) if port_list else ()
+    def _mount_supervisor(self, table: MountTable) -> None:
+        """Mount what the services' supervisor needs, if the program has one."""
+        if (supervisor := self.policy.supervisor) is None:
+            return
+        for name in SUPERVISOR_SCRIPTS:
+            script = Mount(option="--ro-bind", source=f"{SCRIPTS_DIR}/{name}", is_dir=False)
+            table.add_mount(f"{SANDBOX_RUNTIME_DIR}/{name}", script)
+        if supervisor.socket_dir is not None:
+            table.add_mount(_POSTGRES_SOCKET_DIR, _build_private_mount(supervisor.socket_dir))
 
     def _mount_home(self, table: MountTable, tree: Worktree) -> None:
         """Mount the run's home directory, with the caches of the user's tools."""
@@ -496,7 +506,7 @@ def _build_socket_blocker_argv() -> tuple[str, ...]:
     """Return the command that blocks other processes' abstract sockets on a shared network."""
     if landlock.get_abi_version() < landlock.SCOPING_MIN_ABI:
         return ()
-    return (*_PYTHON, f"{SANDBOX_RUNTIME_DIR}/landlock.py", "--")
+    return (*SCRIPT_PYTHON, f"{SANDBOX_RUNTIME_DIR}/landlock.py", "--")
 
 
 def _build_private_mount(directory: str) -> Mount:

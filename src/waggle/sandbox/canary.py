@@ -95,10 +95,10 @@ def run_canary(sandbox: Sandbox) -> CanaryResult:
 
 
 def _filters_shared_network(sandbox: Sandbox) -> bool:
-    """Return whether an allow-list applies that the backend enforces for agents only."""
+    """Return whether there is a proxy, which the backend may enforce for agents only."""
     capabilities = sandbox.capabilities
     return (
-        sandbox.policy.allowed_hosts is not None
+        sandbox.is_proxied
         and capabilities.restricts_network
         and not capabilities.has_private_network
     )

@@ -96,18 +96,18 @@ class ContainerSandbox(CopyingSandbox):
         )
 
     def _build_network_argv(self, *, network: bool) -> tuple[str, ...]:
-        """Return the command that applies the allow-list. Tests run an agent's code too."""
-        method = (
-            confinement.find_working_method() if self.policy.allowed_hosts is not None else None
-        )
+        """Return the command that restricts the network. Tests run an agent's code too."""
+        method = confinement.find_working_method() if self.is_proxied else None
         if method is None or (method == "landlock" and not network):  # tests need their own servers
-            return ()
+            return self.build_port_denial_argv()
         arguments = confinement.build_launcher_args(method, self.policy.proxy if network else None)
-        argv = (*_PYTHON, launcher.__file__, *arguments)
-        if network or not self.policy.ports:
-            return argv
-        forwarder = (*_PYTHON, ports.__file__, ",".join(map(str, self.policy.ports)))
-        return (*forwarder, "outside", *argv, *forwarder, "inside")
+        forwarder = (*_PYTHON, ports.__file__)
+        forwarded = self.policy.map_forwarded_ports(network=network)
+        return (
+            *ports.build_forwarder_argv(forwarder, forwarded, "outside"),
+            *(*_PYTHON, launcher.__file__, *arguments),
+            *ports.build_forwarder_argv(forwarder, forwarded, "inside"),
+        )
 
     def _iter_readable_paths(self) -> Iterator[str]:
         """Yield what a run may read even if it is in the user's working tree."""

@@ -30,6 +30,7 @@ from waggle.sandbox import (
 )
 from waggle.sandbox.base import (
     BROKER_VARIABLE,
+    SCRIPT_PYTHON,
     BackendName,
     Capabilities,
     ProgramStart,
@@ -37,6 +38,7 @@ from waggle.sandbox.base import (
     require_on_path,
 )
 from waggle.sandbox.host_settings import write_redacted_copy
+from waggle.sandbox.network import launcher
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
 from waggle.sandbox.relocation import replace_paths
 from waggle.sandbox.run_copies import RunCopier
@@ -70,6 +72,11 @@ class CopyingSandbox(Sandbox):
         return Capabilities(
             withholds_secrets=True, has_own_home=has_landlock, confines_writes=has_landlock
         )
+
+    @property
+    def can_deny_ports(self) -> bool:
+        has_tcp_rules = landlock.get_abi_version() >= launcher.LANDLOCK_TCP_MIN_ABI
+        return self.capabilities.confines_writes and has_tcp_rules
 
     def hides_path(self, path: str) -> bool:  # noqa: ARG002  # every path is readable
         return False
@@ -157,7 +164,7 @@ class CopyingSandbox(Sandbox):
             env |= host_tools.build_home_variables(tree.home, env)
             if network:
                 env |= host_tools.build_store_variables(self.home, self.environ, tree.home)
-        start = ProgramStart(argv=tuple(command), cwd=cwd, env=env)
+        start = ProgramStart(argv=(*self.build_supervisor_argv(), *command), cwd=cwd, env=env)
         return self.confine_program(tree, start, network=network, exposed_paths=exposed_paths)
 
     def confine_program(
@@ -171,10 +178,17 @@ class CopyingSandbox(Sandbox):
         """Return `start` with the launcher that enforces this backend's capabilities."""
         if not self.capabilities.confines_writes:
             return start
-        launcher = (sys.executable, "-I", "-S", landlock.__file__)
+        restrictor = (*self.build_port_denial_argv(), sys.executable, "-I", "-S", landlock.__file__)
         rules = [] if network else self._build_rules_to_hide_original(tree, exposed_paths)
-        argv = (*launcher, *rules, *self.list_writable_paths(tree), "--", *start.argv)
+        argv = (*restrictor, *rules, *self.list_writable_paths(tree), "--", *start.argv)
         return structs.replace(start, argv=argv)
+
+    def build_port_denial_argv(self) -> tuple[str, ...]:
+        """Return the command that keeps a program from the denied ports, if Landlock can."""
+        if not (self.policy.denied_ports and self.can_deny_ports):
+            return ()
+        port_list = ",".join(map(str, self.policy.denied_ports))
+        return (*SCRIPT_PYTHON, launcher.__file__, "deny", "", port_list)
 
     def _build_rules_to_hide_original(self, tree: Worktree, exposed: Sequence[str]) -> list[str]:
         """Return the Landlock rules that make tests fail if they still reach the original."""

@@ -64,11 +64,31 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     allowed_hosts: tuple[str, ...] | None = None
     """The hosts that agents and setup can reach besides the defaults. None is an open network."""
     proxy: ProxyEndpoint | None = None
-    """The running proxy for `allowed_hosts`. Without it, a program reaches no host at all."""
+    """The running proxy of a sandbox that needs one. Without it, a program reaches no host."""
     services: Services | None = None
     """The services of which each program gets its own instances."""
     supervisor: SupervisorEndpoint | None = None
     """The prepared services of one program."""
+
+    @property
+    def service_ports(self) -> tuple[int, ...]:
+        """The services' usual ports. They never lead to this machine, whatever else is granted."""
+        declared = self.services.declared.values() if self.services else ()
+        return tuple(service.usual_port for service in declared)
+
+    @property
+    def denied_ports(self) -> tuple[int, ...]:
+        """The ports to which one program on this machine's network must not connect."""
+        return self.supervisor.denied_ports if self.supervisor else ()
+
+    def map_forwarded_ports(self, *, network: bool) -> dict[int, int]:
+        """Return the port of this machine behind each port to forward into a private network.
+
+        A program with `network` gets the granted ports from its proxy instead.
+        """
+        granted = () if network else (port for port in self.ports if port not in self.service_ports)
+        outside_services = self.supervisor.forwarded_ports if self.supervisor else {}
+        return {port: port for port in granted} | outside_services
 
 
 def deny_all_keys(_name: str) -> bool:

@@ -112,6 +112,10 @@ class SeatbeltSandbox(CopyingSandbox):
             runs_unattended=True,
         )
 
+    @property
+    def can_deny_ports(self) -> bool:
+        return True
+
     def hides_path(self, path: str) -> bool:
         real = os.path.realpath(path)
         never_granted = _resolve_paths((*self.private_paths, *self._original_trees))
@@ -171,16 +175,14 @@ class SeatbeltSandbox(CopyingSandbox):
             # Bun, which Claude Code is built with, lists every directory above its own.
             listable=tuple(str(parent) for parent in PurePath(run_dir).parents),
             sockets=(*host.sockets, *own_dirs, *broker_sockets),
-            network="loopback" if not network else "open" if self._is_network_open else "ports",
+            network="loopback" if not network else "ports" if self.is_proxied else "open",
             ports=self.policy.proxy.reachable_ports if self.policy.proxy else (),
+            denied_ports=self.policy.denied_ports,
+            allows_sysv_ipc=self.policy.services is not None,
         )
         self._bypass_git_shim(tree)
         argv = (self.program, *build_profile(spec).build_args(), *start.argv)
         return structs.replace(start, argv=argv, env=self._adjust_env(tree, start.env, spec, files))
-
-    @property
-    def _is_network_open(self) -> bool:
-        return self.policy.allowed_hosts is None
 
     @property
     def _original_trees(self) -> tuple[str, ...]:

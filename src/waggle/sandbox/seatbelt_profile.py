@@ -29,6 +29,8 @@ _PROCESS_RULES = """\
 (allow system-socket (socket-domain AF_UNIX))
 (allow system-socket (require-all (socket-domain AF_SYSTEM) (socket-protocol 2)))"""
 """Starting and stopping children, Python's multiprocessing, and listing network interfaces."""
+_SYSV_IPC_RULE = "(allow ipc-sysv-shm ipc-sysv-sem)"
+"""On macOS, PostgreSQL needs a System V segment and System V semaphores."""
 _DEVICE_RULES = """\
 (allow file-read* (literal "/") (literal "/dev") (literal "/dev/random") (literal "/dev/urandom"))
 (allow file-read* (literal "/dev/autofs_nowait"))
@@ -86,6 +88,9 @@ class ProfileSpec(Struct, frozen=True, kw_only=True):
     network: Literal["open", "loopback", "ports"] = "ports"
     """Whether it can connect to any address, to any on loopback, or only to `ports` there."""
     ports: tuple[int, ...] = ()
+    denied_ports: tuple[int, ...] = ()
+    """The ports that it cannot connect to on any host, whatever `network` allows."""
+    allows_sysv_ipc: bool = False
 
 
 class Profile(Struct, frozen=True):
@@ -120,6 +125,7 @@ def build_profile(spec: ProfileSpec) -> Profile:
     parameters = _Parameters()
     rules = [
         _PROCESS_RULES,
+        *([_SYSV_IPC_RULE] if spec.allows_sysv_ipc else []),
         _format_allow_rule("sysctl-read", "sysctl-name-prefix", _SYSCTL_PREFIXES),
         _format_allow_rule("sysctl-read sysctl-write", "sysctl-name", _CPU_SYSCTLS),
         _format_allow_rule("mach-lookup", "global-name", _BASE_SERVICES),
@@ -198,5 +204,7 @@ def _iter_network_rules(spec: ProfileSpec, parameters: _Parameters) -> Iterator[
     elif spec.ports:  # a rule without a filter would allow everything
         addresses = (f"localhost:{port:d}" for port in sorted(set(spec.ports)))
         yield _format_allow_rule("network-outbound", "remote ip", addresses)
+    for port in spec.denied_ports:
+        yield f'(deny network-outbound (remote ip "*:{port:d}") (remote ip "localhost:{port:d}"))'
     if spec.network != "loopback":
         yield _format_allow_rule("mach-lookup", "global-name", _TLS_SERVICES)

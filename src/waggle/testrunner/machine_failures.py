@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-import socket
 import tempfile
 from collections.abc import Collection
 
@@ -102,7 +101,7 @@ def _find_closed_port(env: TestEnvironment) -> Blocker | None:
     """Check the user's service ports, since the sandbox accepts connections to them regardless."""
     for port in env.sandbox.policy.ports:
         try:
-            socket.create_connection((ports.HOST, port), CONNECT_TIMEOUT_S).close()
+            ports.connect_to_local_port(port, CONNECT_TIMEOUT_S).close()
         except OSError:
             return Blocker(
                 message=f"nothing is listening on port {port}", next_step="Start the service."

@@ -1,8 +1,10 @@
 """Keeping test runs from colliding on ports if the sandbox cannot give each a network of its own.
 
-Test runs take turns, across all of the user's waggle processes. Looking for collisions afterwards
+Such runs take turns, across all of the user's waggle processes. Looking for collisions afterwards
 would not be enough: a test whose server failed to start may pass against another candidate's.
 Agents cannot be made to take turns, so a run that found a port in use is repeated once it is free.
+
+Runs with their own networks also take turns if a port is granted, because they share its server.
 """
 
 from __future__ import annotations
@@ -40,8 +42,9 @@ _PORT_IN_USE = re.compile(
 @contextlib.asynccontextmanager
 async def take_turn(sandbox: Sandbox) -> AsyncIterator[None]:
     """Wait until no other test run uses this machine's ports, and keep others waiting."""
+    is_independent = sandbox.has_own_ports and not sandbox.policy.ports
     # If a test run starts waggle itself, that run already has the turn.
-    if sandbox.capabilities.has_private_network or sandbox.environ.get("WAGGLE_RUN") == "exam":
+    if is_independent or sandbox.environ.get("WAGGLE_RUN") == "exam":
         yield
         return
     with translate_write_errors(sandbox.runs_dir):
@@ -77,8 +80,9 @@ async def run_without_collisions(
     `read_outputs` returns the output of each command, and whether it failed. Raise `environment` if
     an agent does not release a port.
     """
-    if sandbox.capabilities.has_private_network:
-        return await run_tests()
+    if sandbox.has_own_ports:
+        async with take_turn(sandbox):
+            return await run_tests()
     unexplained_count = 0
     taken: dict[int, int] = {}
     for _ in range(COLLISION_ATTEMPTS):

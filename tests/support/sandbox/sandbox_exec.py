@@ -37,6 +37,7 @@ _PATH_FILTERS = {"literal", "subpath", "regex", "vnode-type", "extension"}
 _FILTERS_BY_OPERATION: Mapping[str, set[str]] = {
     **{name: set() for name in ("default", "process-fork", "process-exec", "pseudo-tty")},
     **{name: set() for name in ("ipc-posix-sem", "ipc-posix-shm", "file-map-executable")},
+    **{name: set() for name in ("ipc-sysv-sem", "ipc-sysv-shm")},
     **{name: {"target"} for name in ("signal", "process-info*")},
     **{name: {"sysctl-name", "sysctl-name-prefix"} for name in ("sysctl-read", "sysctl-write")},
     **dict.fromkeys(("file-read*", "file-write*", "file-ioctl"), _PATH_FILTERS),

@@ -1,5 +1,7 @@
 """The network allow-list: a program reaches only a proxy, which lets through the allowed hosts.
 
+With services and no allow-list, the proxy is open: it lets through every host but this machine.
+
 hosts        parses and matches the entries of an allow-list, as pure functions
 registries   the package registries that every allow-list includes
 upstream     the user's own proxy, through which allowed requests go on

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from http import HTTPStatus
 from typing import TypeAlias
+
+import psutil
 
 from waggle.sandbox.network import hosts
 from waggle.sandbox.network.hosts import AllowList, Destination
@@ -14,8 +17,14 @@ from waggle.sandbox.network.upstream import UpstreamProxy, UpstreamRoutes
 
 CONNECT_TIMEOUT_S = 20.0
 """How long the proxy waits for a host to accept a connection."""
+_LOCAL_LOOKUP_TIMEOUT_S = 2.0
+"""How long a name that the user's proxy will resolve may take to turn out to be this machine."""
 _NEXT_ADDRESS_DELAY_S = 0.25
 """How long an address may take before the next is tried too, as RFC 8305 recommends."""
+_USER_CAN_ALLOW = (
+    "Continue without it, and say in your final message if the task needs it. The user can allow "
+    "it with"
+)
 
 Stream: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Resolver: TypeAlias = Callable[[str], Awaitable[Sequence[str]]]
@@ -24,15 +33,23 @@ Resolver: TypeAlias = Callable[[str], Awaitable[Sequence[str]]]
 class RefusalError(Exception):
     """The proxy answers a request itself, with `status` and the error's message."""
 
-    def __init__(self, status: HTTPStatus, message: str) -> None:
+    def __init__(self, status: HTTPStatus, message: str, phrase: str = "") -> None:
         super().__init__(message)
         self.status = status
+        self.phrase = phrase or status.phrase
+        """The text of the status line. Few tools show the body of a refused tunnel."""
 
 
 async def resolve_with_system(host: str) -> list[str]:
     """Return the addresses of `host` in the system's order of preference."""
     records = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(record[4][0]).partition("%")[0] for record in records))
+
+
+def list_own_addresses() -> list[str]:
+    """Return the current addresses of this machine's interfaces."""
+    interfaces = psutil.net_if_addrs().values()
+    return [item.address.partition("%")[0] for items in interfaces for item in items]
 
 
 class Connector:
@@ -64,6 +81,10 @@ class Connector:
             if upstream is None:
                 addresses = await self._resolve_allowed(destination)
                 return await _connect_to_first(addresses, destination.port), None
+            if self._allow_list.is_open or destination.port in self._allow_list.service_ports:
+                with contextlib.suppress(OSError):  # only the user's proxy may know the name
+                    async with asyncio.timeout(_LOCAL_LOOKUP_TIMEOUT_S):
+                        await self._resolve_allowed(destination, must_allow_all=True)
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 host, port = upstream.address.host, upstream.address.port
                 return await asyncio.open_connection(host, port, ssl=upstream.uses_tls), upstream
@@ -75,30 +96,65 @@ class Connector:
                 f"{str(error) or 'timed out'}",
             ) from error
 
-    async def _resolve_allowed(self, destination: Destination) -> Sequence[str]:
+    async def _resolve_allowed(
+        self, destination: Destination, *, must_allow_all: bool = False
+    ) -> Sequence[str]:
         """Return the allowed addresses. The name is resolved once, so it cannot be rebound."""
-        if destination.host == "localhost":
-            return ("127.0.0.1", "::1")
-        if hosts.parse_address(destination.host):
-            return (destination.host,)
-        addresses = await self._resolve(destination.host)
-        allowed = [item for item in addresses if self._allow_list.allows_address(destination, item)]
-        if addresses and not allowed:
-            raise self._deny(
-                Destination(hosts.normalize_host(addresses[0]), destination.port),
-                f"{destination.host} leads to {addresses[0]}, which is not a public address and "
+        addresses: Sequence[str] = (destination.host,)
+        if f".{destination.host}".endswith(".localhost"):
+            addresses = ("127.0.0.1", "::1")
+        elif not hosts.parse_address(destination.host):
+            addresses = await self._resolve(destination.host)
+        own = list_own_addresses()
+        allowed = [
+            item for item in addresses if self._allow_list.allows_address(destination, item, own)
+        ]
+        refused = [item for item in addresses if item not in allowed]
+        if refused and (must_allow_all or not allowed):
+            raise self._deny_address(destination, refused[0], own)
+        return allowed
+
+    def _deny_address(
+        self, destination: Destination, address: str, own_addresses: Sequence[str]
+    ) -> RefusalError:
+        port = destination.port
+        if port in self._allow_list.service_ports and hosts.is_local_address(
+            address, own_addresses
+        ):
+            return _make_denial(
+                f"{destination} is the user's own server on the port of a declared service",
+                "Use this run's instance of the service, on localhost and without the proxy.",
+                "Closed by waggle: use the run's own service",
+            )
+        if not self._allow_list.is_open:
+            return self._deny(
+                Destination(hosts.normalize_host(address), port),
+                f"{destination.host} leads to {address}, which is not a public address and "
                 "not on the network allow-list",
             )
-        return allowed
+        if hosts.classify_address(address) == "reserved":  # not recorded: no option opens it
+            return _make_denial(
+                f"{destination} has the reserved address {address}",
+                "Your own servers are on localhost.",
+                "Closed by waggle: reserved address",
+            )
+        self._on_denied(Destination("localhost", port))
+        return _make_denial(
+            f"{destination} is on the user's machine, which is closed because the project declares "
+            "services",
+            f"{_USER_CAN_ALLOW} --port {port}",
+            f"Closed by waggle: the user can pass --port {port}",
+        )
 
     def _deny(self, destination: Destination, reason: str) -> RefusalError:
         self._on_denied(destination)
-        return RefusalError(
-            HTTPStatus.FORBIDDEN,
-            f"{reason}, so this request was not sent. Retrying will not help. Continue without it, "
-            "and say in your final message if the task needs it. The user can allow it with "
-            f"--network {destination.to_entry()}",
-        )
+        advice = f"{_USER_CAN_ALLOW} --network {destination.to_entry()}"
+        return _make_denial(reason, advice, "Not on waggle's network allow-list")
+
+
+def _make_denial(reason: str, advice: str, phrase: str) -> RefusalError:
+    message = f"{reason}, so this request was not sent. Retrying will not help. {advice}"
+    return RefusalError(HTTPStatus.FORBIDDEN, message, phrase)
 
 
 async def _connect_to_first(addresses: Sequence[str], port: int) -> Stream:

@@ -15,7 +15,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network import hosts, proxy_env, registries, upstream
 from waggle.sandbox.network.hosts import AllowList, Destination, HostRule
-from waggle.sandbox.policy import ProxyEndpoint
+from waggle.sandbox.policy import ProxyEndpoint, SandboxPolicy
 from waggle.worktree.run_dirs import Worktree
 
 DENIED_HOSTS_MAX = 20
@@ -27,10 +27,15 @@ _TELEMETRY = hosts.parse_rules((
     "collector.github.com", "copilot-telemetry.githubusercontent.com", "default.exp-tas.com",
 ))  # fmt: skip
 """Clients report to these on their own. They are denied, but that says nothing about a task."""
+_OPEN_PROXY_NOTICE = (
+    "Because the project declares services, agents and the setup command reach other hosts only "
+    "through an HTTP proxy, so SSH and SOCKS do not work. To let them reach a server on this "
+    "machine, pass --port N."
+)
 
 
 class NetworkGateway:
-    """Runs the proxy for one program, if its sandbox has an allow-list. Close it afterwards."""
+    """Runs the proxy for one program, if its sandbox needs one. Close it afterwards."""
 
     def __init__(self, on_denied: Callable[[str], object] = lambda _host: None) -> None:
         """`on_denied` is called, in another thread, the first time that each host is denied."""
@@ -68,7 +73,7 @@ class NetworkGateway:
         `environ` is the program's environment, with the user's own proxy. Raise `environment` if
         the allow-list cannot be enforced.
         """
-        if sandbox.policy.allowed_hosts is None:
+        if not sandbox.is_proxied:
             return sandbox
         from waggle.sandbox.network.connector import Connector
         from waggle.sandbox.network.server import ProxyServer
@@ -83,7 +88,8 @@ class NetworkGateway:
             server = ProxyServer(connector)
             self._close_server = server.close
             if sandbox.has_network_namespace:
-                port = next(n for n in itertools.count(_PRIVATE_PROXY_PORT) if n not in local_ports)
+                taken = (*local_ports, *allow_list.service_ports)
+                port = next(n for n in itertools.count(_PRIVATE_PROXY_PORT) if n not in taken)
                 handover_socket = os.path.join(tree.run_dir, "proxy.sock")
                 server.listen_for_handover(handover_socket, port)
             else:
@@ -92,7 +98,7 @@ class NetworkGateway:
         endpoint = ProxyEndpoint(
             port=port,
             local_ports=local_ports,
-            own_ports=_parse_port_range(environ.get("WAGGLE_PORTS", "")),
+            own_ports=_list_own_ports(sandbox.policy, environ),
             handover_socket=handover_socket,
         )
         return sandbox.with_policy(structs.replace(sandbox.policy, proxy=endpoint))
@@ -116,7 +122,7 @@ class NetworkGateway:
 
 def require_enforceable_allow_list(sandbox: Sandbox) -> None:
     """Raise `environment` if `sandbox` has an allow-list that it cannot enforce."""
-    if sandbox.policy.allowed_hosts is None:
+    if not sandbox.is_proxied:
         return
     if not sandbox.capabilities.restricts_network:
         reason = "this system offers neither network namespaces nor Landlock's rules for TCP"
@@ -133,8 +139,10 @@ def require_enforceable_allow_list(sandbox: Sandbox) -> None:
 
 
 def describe_partial_enforcement(sandbox: Sandbox) -> str:
-    """Return what the user must know about an allow-list that has gaps in `sandbox`, or ""."""
-    gaps = "" if sandbox.policy.allowed_hosts is None else sandbox.describe_network_gaps()
+    """Return what the user must know about an open proxy or an allow-list with gaps, or ""."""
+    if sandbox.policy.allowed_hosts is None:
+        return _OPEN_PROXY_NOTICE if sandbox.is_proxied else ""
+    gaps = sandbox.describe_network_gaps()
     return gaps and f"The network allow-list is only partly enforced: {gaps}."
 
 
@@ -146,7 +154,16 @@ def _build_allow_list(sandbox: Sandbox, model_hosts: AllowList) -> AllowList:
     return AllowList(
         listed=(*listed, *granted_ports, *model_hosts.listed),
         configured=(*registries.find_mirror_rules(sandbox.settings), *model_hosts.configured),
+        is_open=policy.allowed_hosts is None,
+        service_ports=policy.service_ports,
     )
+
+
+def _list_own_ports(policy: SandboxPolicy, environ: Mapping[str, str]) -> tuple[int, ...]:
+    """Return the ports of a program's own servers and services on a shared network."""
+    reserved = _parse_port_range(environ.get("WAGGLE_PORTS", ""))
+    of_services = policy.supervisor.own_ports if policy.supervisor else ()
+    return (*(port for port in reserved if port not in policy.service_ports), *of_services)
 
 
 def _parse_port_range(text: str) -> tuple[int, ...]:

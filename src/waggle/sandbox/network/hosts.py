@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import ipaddress
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Literal, TypeAlias
 
 from msgspec import Struct
@@ -82,30 +82,48 @@ class AllowList(Struct, frozen=True):
     listed: tuple[HostRule, ...] = ()
     configured: tuple[HostRule, ...] = ()
     """The hosts that the user's own settings name, such as a mirror or a model's base URL."""
+    is_open: bool = False
+    """Whether hosts other than this machine need no rule."""
+    service_ports: tuple[int, ...] = ()
+    """The ports of this machine that no rule opens, because the program's services use them."""
 
     def allows(self, destination: Destination) -> bool:
-        """Return whether a rule matches `destination`."""
-        return any(rule.matches(destination) for rule in (*self.listed, *self.configured))
+        """Return whether `destination` is allowed, provided that its address is."""
+        return self.is_open or self._has_rule_for(destination)
 
-    def allows_address(self, destination: Destination, address: str) -> bool:
+    def allows_address(
+        self, destination: Destination, address: str, own_addresses: Collection[str] = ()
+    ) -> bool:
         """Return whether the name of an allowed `destination` may lead to `address`.
 
         Whoever controls a name chooses its address, and anyone may control a name under a wildcard.
         So a wildcard leads only to public addresses, an exact name also to private ones, and a name
         from the user's settings also to this machine. Any other address must be listed itself.
+
+        An open list allows every address that is not reserved, but this machine, whose interfaces
+        have `own_addresses`, only on the allowed ports of localhost.
         """
-        if self.allows(Destination(normalize_host(address), destination.port)):
+        is_local, port = is_local_address(address, own_addresses), destination.port
+        if is_local and port in self.service_ports:
+            return False
+        if self._has_rule_for(Destination(normalize_host(address), port)):
             return True
         scope = classify_address(address)
         if any(rule.matches(destination) for rule in self.configured):
             return scope != "reserved"
+        if self.is_open:
+            return scope != "reserved" and (not is_local or port in self.list_local_ports())
         is_exact = any(rule.matches(destination) and not rule.is_wildcard for rule in self.listed)
         return scope == "public" or (scope == "private" and is_exact)
 
     def list_local_ports(self) -> list[int]:
         """Return the allowed ports of this machine's localhost."""
         rules = (*self.listed, *self.configured)
-        return sorted({rule.port for rule in rules if rule.port and _is_localhost(rule.host)})
+        ports = {rule.port for rule in rules if rule.port and _is_localhost(rule.host)}
+        return sorted(ports.difference(self.service_ports))
+
+    def _has_rule_for(self, destination: Destination) -> bool:
+        return any(rule.matches(destination) for rule in (*self.listed, *self.configured))
 
 
 def parse_rule(entry: str) -> HostRule:
@@ -155,9 +173,21 @@ def filter_valid_entries(entries: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(valid))
 
 
-def describe_denied_hosts(denied_hosts: Iterable[str]) -> str:
+def explain_denied_hosts(denied_hosts: Collection[str]) -> tuple[str, str]:
+    """Return a clause that names `denied_hosts`, and the remedy, which can follow "to".
+
+    An open proxy denies only ports of localhost, and `--port` opens those under any allow-list too.
+    """
+    names = ", ".join(denied_hosts)
+    if not all(entry.startswith("localhost:") for entry in denied_hosts):
+        return f"the network allow-list denied {names}", ALLOW_HINT
+    options = " ".join(entry.replace("localhost:", "--port ") for entry in denied_hosts)
+    return f"the sandbox denied access to {names} on this machine", f"allow it, pass {options}"
+
+
+def describe_denied_hosts(denied_hosts: Collection[str]) -> str:
     """Return a sentence that names `denied_hosts` and says how to allow them."""
-    return f"the network allow-list denied {', '.join(denied_hosts)}; to {ALLOW_HINT}"
+    return "; to ".join(explain_denied_hosts(denied_hosts))
 
 
 def find_url_rules(text: str) -> Iterator[HostRule]:
@@ -213,6 +243,16 @@ def classify_address(text: str) -> AddressScope:
     if address.is_link_local or address.is_multicast or address.is_unspecified:
         return "reserved"
     return "public" if address.is_global else "private"
+
+
+def is_local_address(text: str, own_addresses: Collection[str]) -> bool:
+    """Return whether an address leads to this machine, whose interfaces have `own_addresses`."""
+    address = parse_address(text)
+    return address is not None and (
+        address.is_loopback
+        or address.is_unspecified
+        or address in map(parse_address, own_addresses)
+    )
 
 
 def is_loopback_host(host: str) -> bool:

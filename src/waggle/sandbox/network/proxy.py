@@ -57,11 +57,11 @@ async def serve_proxy_client(stream: Stream, connector: Connector) -> None:
         if isinstance(request, h11.Request):
             await _serve_request(client, request, connector)
     except RefusalError as refusal:
-        await _send_refusal(client, refusal.status, str(refusal))
+        await _send_refusal(client, refusal)
     except h11.ProtocolError as error:
         is_client_at_fault = client.http.their_state is h11.ERROR
         status = HTTPStatus.BAD_REQUEST if is_client_at_fault else HTTPStatus.BAD_GATEWAY
-        await _send_refusal(client, status, f"invalid HTTP: {error}")
+        await _send_refusal(client, RefusalError(status, f"invalid HTTP: {error}"))
 
 
 async def serve_local_port(stream: Stream, connector: Connector, port: int) -> None:
@@ -69,7 +69,7 @@ async def serve_local_port(stream: Stream, connector: Connector, port: int) -> N
     with contextlib.suppress(RefusalError):  # nothing listens there, so the connection is closed
         service, _ = await connector.connect(Destination("localhost", port), is_tunnel=True)
         async with closing_stream(service):
-            await _relay_both_ways(stream, service)
+            await relay_both_ways(stream, service)
 
 
 @contextlib.asynccontextmanager
@@ -142,7 +142,7 @@ async def _serve_tunnel(
     await client.send(h11.Response(status_code=200, reason="Connection established", headers=[]))
     client.stream[1].write(server.http.trailing_data[0])
     server.stream[1].write(client.http.trailing_data[0])
-    await _relay_both_ways(client.stream, server.stream)
+    await relay_both_ways(client.stream, server.stream)
 
 
 async def _upload(client: _Peer, server: _Peer) -> None:
@@ -170,11 +170,9 @@ async def _forward_body(source: _Peer, sink: _Peer) -> None:
     await sink.send(h11.EndOfMessage())
 
 
-async def _send_refusal(client: _Peer, status: HTTPStatus, message: str) -> None:
-    """Answer with `status`. Few tools show a refused tunnel's body, so the reason says it too."""
-    body = f"waggle: {message}\n".encode()
-    is_denied = status == HTTPStatus.FORBIDDEN
-    reason = "Not on waggle's network allow-list" if is_denied else status.phrase
+async def _send_refusal(client: _Peer, refusal: RefusalError) -> None:
+    status, reason = refusal.status, refusal.phrase
+    body = f"waggle: {refusal}\n".encode()
     headers = [
         ("Content-Type", "text/plain; charset=utf-8"),
         ("Content-Length", str(len(body))),
@@ -194,7 +192,7 @@ async def _discard_input(stream: Stream) -> None:
         pass
 
 
-async def _relay_both_ways(first: Stream, second: Stream) -> None:
+async def relay_both_ways(first: Stream, second: Stream) -> None:
     """Copy bytes until both sides have finished sending, or one of them fails."""
     async with _running((_relay(first, second), _relay(second, first))) as tasks:
         await asyncio.gather(*tasks)

@@ -62,7 +62,7 @@ def _read_proxy(environ: Mapping[str, str], variable: str) -> UpstreamProxy | No
     except ValueError:
         raise WaggleError(  # without the value, which may have a password
             "environment",
-            f"the network allow-list cannot use the proxy in {name}: it is not an HTTP proxy's URL",
+            f"waggle cannot send requests to the proxy in {name}: it is not an HTTP proxy's URL",
             f"Nothing was started. Set {variable.upper()} to http://[USER:PASSWORD@]HOST:PORT, or "
             f"unset {name}.",
         ) from None
