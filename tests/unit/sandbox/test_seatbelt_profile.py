@@ -71,6 +71,7 @@ DESTINATIONS = ("localhost:3128", "localhost:5432", "example.invalid:443", DNS, 
         (ProfileSpec(sockets=("/run",)), ["/run/broker"]),
         (ProfileSpec(network="ports", ports=(3128,)), ["localhost:3128"]),
         (ProfileSpec(network="loopback"), ["localhost:3128", "localhost:5432"]),
+        (ProfileSpec(network="loopback", denied_ports=(5432,)), ["localhost:3128"]),
         (ProfileSpec(network="open"), list(DESTINATIONS[:4])),
     ],
 )
@@ -81,6 +82,13 @@ def test_network_modes(spec: ProfileSpec, expected: list[str]) -> None:
     ] == expected
     services = [rule.value for rule in rules if rule.operation == "mach-lookup"]
     assert any("dns" in name.lower() for name in services) == (spec.network == "open")
+
+
+def test_system_v_ipc_is_allowed_only_on_request() -> None:
+    for is_requested in (False, True):
+        rules = parse_spec(ProfileSpec(allows_sysv_ipc=is_requested))
+        assert is_allowed(rules, "ipc-sysv-shm", "") == is_requested
+        assert is_allowed(rules, "ipc-sysv-sem", "") == is_requested
 
 
 def test_nothing_acts_outside_the_sandbox_or_reads_other_processes() -> None:
