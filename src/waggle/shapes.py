@@ -20,6 +20,7 @@ from waggle.commands.device.checks.findings import Diagnosis
 from waggle.commands.device.checks.protection import Protection, RejectedBackend
 from waggle.commands.device.doctor import Examined
 from waggle.commands.device.init import Initialised
+from waggle.commands.device.services import DeclaredService, ServiceList
 from waggle.commands.device.skip_refused import Skipped
 from waggle.commands.device.sync import SpaceSynced, Synced
 from waggle.commands.effects.effects import (
@@ -193,6 +194,7 @@ __all__ = [
     "Costs",
     "Counts",
     "Decision",
+    "DeclaredService",
     "DecreeShape",
     "Decreed",
     "DeviceFinish",
@@ -329,6 +331,7 @@ __all__ = [
     "SealResult",
     "Section",
     "SentBack",
+    "ServiceList",
     "SharedItems",
     "SharedList",
     "Shown",

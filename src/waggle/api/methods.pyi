@@ -13,6 +13,7 @@ from waggle.commands.context import Context
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.doctor import Examined
 from waggle.commands.device.init import Initialised
+from waggle.commands.device.services import ServiceList
 from waggle.commands.device.sync import Synced
 from waggle.commands.effects.effects import Approved, AskedFor, Effects, LedgerAt, Resolved
 from waggle.commands.facts.facts import (
@@ -649,7 +650,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Cleaned:
-        """Free the disk space used by finished races. Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere else is kept and listed: delete its directory yourself once you have what you need."""
+        """Free the disk space used by finished races. Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere else is kept and listed: delete its directory yourself once you have what you need. Also stops services that earlier runs left running outside the sandbox."""
     def ask(
         self,
         effect: str,
@@ -983,3 +984,12 @@ class MethodGroup:
         key: str | None = ...,
     ) -> Answered:
         """Answer an agent's question and resume its task. A worker resumes a task from the queue. An agent that asked during a race is resumed immediately."""
+    def services(
+        self,
+        *,
+        allow: bool = ...,
+        commit: str | None = ...,
+        by: str | Agent | None = ...,
+        key: str | None = ...,
+    ) -> ServiceList:
+        """List services, and allow those outside the sandbox. Shows every command and file that would run outside the sandbox. Consent ends when one of them changes. Also stops such services if an earlier run left them running."""

@@ -91,8 +91,8 @@ TOPICS = {
         "Setup and maintenance",
         "waggle keeps its state in logs inside your repository. If something seems wrong, start "
         "with `waggle doctor`.",
-        ("demo", "init", "completion", "help", "doctor", "bug", "clean", "log", "stats", "held",
-         "release", "verify", "digest", "seal", "rebuild"),
+        ("demo", "init", "completion", "help", "doctor", "bug", "clean", "services", "log",
+         "stats", "held", "release", "verify", "digest", "seal", "rebuild"),
     ),
 }  # fmt: skip
 """Every command is in exactly one topic."""

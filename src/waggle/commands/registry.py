@@ -95,6 +95,7 @@ OPERATIONS = {
     "forge sync": "commands.forge.sync:forge_sync",
     "members archive": "commands.members.archive:members_archive",
     "members retire": "commands.members.retirement:members_retire",
+    "services": "commands.device.services:services",
 }
 TOOLS = {
     "task_add": "task add",

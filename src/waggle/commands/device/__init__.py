@@ -4,6 +4,7 @@ init         the `init` command, which creates the store and configures coding a
 sync         the `sync` command, which exchanges logs with remotes once
 skip_refused gets a log past a host that refuses part of it
 up           the `up` command, which runs the sync daemon
+services     the `services` command, which lists services and records consent to them
 doctor       the `doctor` command
 checks       the checks that `doctor` runs
 host_probe   tests whether a remote can host the ledger

@@ -8,6 +8,7 @@ from typing import Annotated
 from waggle.agents.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
+from waggle.sandbox.services.host import stop_abandoned_services
 from waggle.utils.model import Model
 from waggle.utils.text import format_size, sanitize_line
 
@@ -35,9 +36,12 @@ class Cleaned(Model, frozen=True, kw_only=True):
     """The bytes that can still be freed."""
     given: int
     """The bytes that were freed."""
+    warnings: tuple[str, ...] = ()
+    """The services outside the sandbox that could not be stopped."""
 
 
 def _format_cleaned(result: Cleaned) -> Iterator[str]:
+    yield from (f"warning: {warning}" for warning in result.warnings)
     if not result.races:
         yield "nothing to clean: races use no disk space"
         return
@@ -63,8 +67,10 @@ def clean(
     """Free the disk space used by finished races.
 
     Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere
-    else is kept and listed: delete its directory yourself once you have what you need.
+    else is kept and listed: delete its directory yourself once you have what you need. Also stops
+    services that earlier runs left running outside the sandbox.
     """
+    warnings = stop_abandoned_services(context.worktrees_dir, context.environ)
     leftovers = list_race_disk_usage(context.space, context.worktrees_dir)
     if older:
         cutoff_ms = context.runtime.now_ms() - older * DAY_MS
@@ -78,7 +84,10 @@ def clean(
     deleted = [race for race in deletable if confirmed and remove_race_files(context.space, race)]
     size = sum(race.size for race in deleted)
     return Cleaned(
-        races=[_build_leftover_model(race) for race in leftovers], free=free - size, given=size
+        races=[_build_leftover_model(race) for race in leftovers],
+        free=free - size,
+        given=size,
+        warnings=tuple(warnings),
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import itertools
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from waggle.utils.parsing import InputLimitError, parse_nested, parse_yaml_documents
@@ -21,8 +21,9 @@ _INVOCATION = re.compile(
 """A Compose command, with the options before its subcommand."""
 _OPTION = re.compile(r"\s(-[fp]|--file|--project-name|--project-directory|--env-file)[=\s]*(\S+)")
 _COMPOSE_NAME = re.compile(r"compose[^/]*\.ya?ml\Z")
-_COMPOSE_KEY = re.compile(rb"""^["']?(?:services|include)["']?[ \t]*:""", re.MULTILINE)
-_VARIABLE_SETTING = re.compile(r"\bCOMPOSE_(?:FILE|PROJECT_NAME|ENV_FILES)[ \t]*[=:]")
+_COMPOSE_KEY = re.compile(r"""^["']?(?:services|include)["']?[ \t]*:""", re.MULTILINE)
+_VARIABLE_SETTING = re.compile(r"\bCOMPOSE_(?:FILE|PROJECT_NAME|ENV_FILES)[ \t]*[=:](?!\S*\{id\})")
+_LEAVES_DIRECTORY = re.compile(r"""\b(?:cd|pushd)\s+["']?(?:[/~$]|\.\.)""")
 _LISTED_FILE = "a path in `files`"
 
 
@@ -67,33 +68,37 @@ _RULES = (
 
 def iter_problems(commands: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[str]:
     """Yield the reasons to refuse a service, given its `commands` and `files` by name."""
-    paths = {posixpath.normpath(path): data for path, data in files.items()}
-    compose_files = {path for path, data in paths.items() if _is_compose_file(path, data)}
-    uses_compose = bool(compose_files) or any(map(_INVOCATION.search, commands.values()))
-    for name, command in commands.items():
-        if uses_compose and "{id}" not in command:
-            yield f"`{name}` does not name the run's own project: add `-p {{id}}`"
-        for option, value in _list_options(command):
-            if option in {"-f", "--file"} and value in paths:
-                compose_files.add(value)
-            elif option in {"-p", "--project-name"}:
-                if "{id}" not in value:
-                    yield f"`{name}` uses the fixed project name {value}: use `-p {{id}}`"
-            elif value not in {*paths, "."}:
-                yield f"`{name}` uses {value}, which is not listed in `files`"
-        if uses_compose and re.search(r"""\b(?:cd|pushd)\s+["']?(?:[/~$]|\.\.)""", command):
-            yield f"`{name}` leaves its directory, so Compose could find a file outside `files`"
-    texts = {path: data.decode(errors="replace") for path, data in paths.items()}
+    texts = {path: data.decode(errors="replace") for path, data in files.items()}
+    compose_files = {path for path, text in texts.items() if _is_compose_file(path, text)}
+    if compose_files or any(map(_INVOCATION.search, commands.values())):
+        for name, command in commands.items():
+            yield from (f"`{name}` {problem}" for problem in _iter_command_problems(command, texts))
+            compose_files |= {
+                value for option, value in _list_options(command) if option in {"-f", "--file"}
+            }
     for name, text in (*commands.items(), *texts.items()):
         if _VARIABLE_SETTING.search(text):
             yield f"`{name}` selects a file or project with a COMPOSE_ variable: use -f and -p"
-    for path in sorted(compose_files):
+    for path in sorted(compose_files.intersection(texts)):
         yield from (f"{path}: {problem}" for problem in _iter_file_problems(path, texts))
 
 
-def _is_compose_file(path: str, data: bytes) -> bool:
+def _iter_command_problems(command: str, paths: Collection[str]) -> Iterator[str]:
+    if "{id}" not in command:
+        yield "does not name the run's own project: add `-p {id}`"
+    if _LEAVES_DIRECTORY.search(command):
+        yield "leaves its directory, so Compose could find a file outside `files`"
+    for option, value in _list_options(command):
+        if option in {"-p", "--project-name"}:
+            if "{id}" not in value:
+                yield f"uses the fixed project name {value}: use `-p {{id}}`"
+        elif value not in {*paths, "."}:
+            yield f"uses {value}, which is not listed in `files`"
+
+
+def _is_compose_file(path: str, text: str) -> bool:
     is_yaml = path.endswith((".yaml", ".yml"))
-    return bool(_COMPOSE_NAME.search(path) or (is_yaml and _COMPOSE_KEY.search(data)))
+    return bool(_COMPOSE_NAME.search(path) or (is_yaml and _COMPOSE_KEY.search(text)))
 
 
 def _list_options(command: str) -> list[tuple[str, str]]:
