@@ -12,6 +12,7 @@
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request
   allow_list       the network allow-list that applies to a command
+  local_servers    warns about the user's own servers that agents can reach
   sandbox_options  the sandbox in which commands run programs
   test_config      the test environment, from options, saved settings and .waggle.toml
   task_tests       the test suite of one task

@@ -1,10 +1,11 @@
-"""The test settings that `init` proposes. This is cheap to import, unlike `test_detection`."""
+"""The settings that `init` proposes. This is cheap to import, unlike `test_detection`."""
 
 from __future__ import annotations
 
 from waggle.utils.model import Model
 
 EDIT_HINT = "put this at the top of .waggle.toml, in place of any such setting, and commit it"
+TABLE_HINT = "add this at the end of .waggle.toml and commit it"
 
 
 class ProposedTests(Model, frozen=True, kw_only=True):
@@ -18,3 +19,12 @@ class ProposedTests(Model, frozen=True, kw_only=True):
     """The checks that run only with those lines, each with its source."""
     untranslated: tuple[str, ...] = ()
     """The checks that would still not run, each with its source and the reason."""
+
+
+class ProposedServices(Model, frozen=True, kw_only=True):
+    """The `[services]` and `[try]` tables that the project's files suggest and that it lacks."""
+
+    toml: str = ""
+    """The tables for the end of .waggle.toml; empty if there are none."""
+    notes: tuple[str, ...] = ()
+    """What those services need, and the containers for which waggle has no preset."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from waggle.commands.context import Context
 from waggle.commands.proposed_tests import EDIT_HINT, ProposedTests
@@ -66,12 +66,22 @@ def read_committed_policy(context: Context) -> policy.WorkPolicy:
         return policy.WorkPolicy()
 
 
+def list_service_keys(settings: policy.WorkPolicy) -> set[str | int]:
+    """Return the port and the kind, or else the name, of each service in `settings`."""
+    services = settings.services.items()
+    return {key for name, item in services for key in (item.kind or name, item.usual_port)}
+
+
 def propose_test_settings(
-    context: Context, commands: Sequence[str] | None = None, setup: str | None = None
+    context: Context,
+    commands: Sequence[str] | None = None,
+    setup: str | None = None,
+    services: Collection[str | int] = (),
 ) -> ProposedTests | None:
     """Return the settings that add the project's other checks to `commands` and `setup`.
 
-    Both default to what a run would use. Return None in a bare repository.
+    Both default to what a run would use. `services` are the kinds, names and ports of those that
+    are about to be declared. Return None in a bare repository.
     """
     root = context.repository.work_tree
     if root is None:
@@ -88,6 +98,7 @@ def propose_test_settings(
         tests=tests,
         setup=setup,
         slow_tests=configured.slow_tests,
+        services={*services, *list_service_keys(configured)},
         commands_max=policy.COMMANDS_MAX,
     )
     added = tuple(_describe_check(check) for check in proposal.unrun if not check.obstacle)

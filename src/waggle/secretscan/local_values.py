@@ -135,7 +135,7 @@ class LocalSecrets:
             size, mtime_ns, secrets = self._cached_files.get(path, (-1, -1, {}))
             if (size, mtime_ns) != (file_stat.st_size, file_stat.st_mtime_ns):
                 with open(path, encoding="utf-8", errors="replace") as file:
-                    secrets = dict(_select_secrets(_parse_env_file(file.read(FILE_BYTES_MAX))))
+                    secrets = dict(_select_secrets(parse_env_file(file.read(FILE_BYTES_MAX))))
                 self._cached_files[path] = file_stat.st_size, file_stat.st_mtime_ns, secrets
         except OSError:  # likewise for a missing or unreadable file
             return {}
@@ -160,7 +160,7 @@ def _find_env_files(work_tree: str) -> Iterator[str]:
                 yield path
 
 
-def _parse_env_file(text: str) -> Iterator[tuple[str, str]]:
+def parse_env_file(text: str) -> Iterator[tuple[str, str]]:
     """Yield the `(name, value)` pairs in the text of a `.env` file."""
     for line in text.splitlines():
         name, separator, value = line.strip().removeprefix("export ").partition("=")

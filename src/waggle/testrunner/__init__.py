@@ -4,7 +4,9 @@ ecosystems/          everything specific to a language or tool; other modules qu
 detect               finds a project's test command
 check_trace          follows a command to the tests and linters that it runs
 ci_workflows         reads the jobs of CI workflows
+containers           reads the services of compose files and CI jobs
 proposal             proposes the checks that the test commands leave out
+service_proposal     proposes `[services]` and `[try]`
 environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
 settings             the commands, limits and excuses that decide how a tree is tested

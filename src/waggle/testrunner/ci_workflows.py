@@ -15,6 +15,7 @@ from typing import Any
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.servers import is_address_variable
 from waggle.utils.parsing import parse_yaml
 
 FILES_MAX = 50
@@ -44,14 +45,16 @@ class CiJob(Struct, frozen=True, kw_only=True):
     file: str
     name: str = ""
     steps: tuple[CiStep, ...] = ()
-    has_services: bool = False
+    services: dict[str, dict[str, Any]] = {}
+    """The containers that CI starts for it, in the form of a compose file's services."""
+    variables: dict[str, str] = {}
     is_unreadable: bool = False
 
 
 def read_jobs(project: Project) -> Iterator[CiJob]:
     """Yield the jobs whose failure would reject a change."""
-    for file in _find_files(project, (*_WORKFLOW_GLOBS, _GITLAB_FILE)):
-        document = _read_yaml(project, file)
+    for file in find_files(project, (*_WORKFLOW_GLOBS, _GITLAB_FILE)):
+        document = read_yaml(project, file)
         if document is None:
             yield CiJob(file=file, is_unreadable=True)
         elif file == _GITLAB_FILE:
@@ -60,106 +63,148 @@ def read_jobs(project: Project) -> Iterator[CiJob]:
             yield from _list_workflow_jobs(file, document)
 
 
-def _find_files(project: Project, patterns: Iterable[str]) -> list[str]:
+def find_files(project: Project, patterns: Iterable[str]) -> list[str]:
+    """Return the files in `project` that match the glob `patterns`."""
     inside = (item for item in patterns if item.isprintable() and ".." not in item)
     files = {name for item in inside for name in glob.glob(item, root_dir=project.root)}
     return sorted(files)[:FILES_MAX]
 
 
-def _read_yaml(project: Project, file: str) -> dict[str, Any] | None:
+def read_yaml(project: Project, file: str) -> dict[str, Any] | None:
+    """Return the last document in `file`, or None if it is too large or malformed."""
     try:
         return parse_yaml(project.read_text(file))
     except ValueError:  # the caller names the file
         return None
 
 
-def _as_dict(value: object) -> dict[str, Any]:
+def as_dict(value: object) -> dict[str, Any]:
+    """Return `value` if it is a mapping, or else an empty one."""
     return value if isinstance(value, dict) else {}
 
 
-def _as_list(value: object) -> list[Any]:
+def as_list(value: object) -> list[Any]:
+    """Return the first items of a list. Any other value counts as its only item."""
     return value[:ITEMS_MAX] if isinstance(value, list) else [value] if value else []
 
 
-def _get_text(table: object, *keys: str) -> str:
+def get_text(table: object, *keys: str) -> str:
+    """Return the string at `keys` in nested mappings, or ""."""
     value = get_nested(table, *keys)
     return value if isinstance(value, str) else ""
 
 
-def _format_variables(*tables: object) -> str:
-    merged = {name: value for table in tables for name, value in _as_dict(table).items()}
+def _merge_variables(*tables: object) -> dict[str, str]:
+    items = (item for table in tables for item in islice(as_dict(table).items(), ITEMS_MAX))
+    return {name: value for name, value in items if isinstance(value, str)}
+
+
+def _format_variables(*tables: object, has_services: bool) -> str:
+    """Return the assignments, except those that would override the `env` of a run's services."""
     return "".join(
         f"{name}={shlex.quote(value)} "
-        for name, value in islice(merged.items(), ITEMS_MAX)
-        if isinstance(value, str)
+        for name, value in _merge_variables(*tables).items()
+        if not (has_services and is_address_variable(name, value))
         and re.fullmatch(r"(?!CI=|\w*COLOR)\w+=[^$\n]*", f"{name}={value}")
     )
 
 
 def _runs_for_changes(trigger: object) -> bool:
-    events = {name for name in _as_dict(trigger) or _as_list(trigger) if isinstance(name, str)}
-    if _as_dict(get_nested(trigger, "push")).keys() == {"tags"}:
+    events = {name for name in as_dict(trigger) or as_list(trigger) if isinstance(name, str)}
+    if as_dict(get_nested(trigger, "push")).keys() == {"tags"}:
         events.remove("push")
     return bool(events & _CHANGE_EVENTS)
 
 
 def _list_workflow_jobs(file: str, workflow: dict[str, Any]) -> Iterator[CiJob]:
-    for name, job in islice(_as_dict(workflow.get("jobs")).items(), ITEMS_MAX):
-        is_optional = _get_text(job, "continue-on-error") == "true"
-        if is_optional or re.match("windows|macos", _get_text(job, "runs-on")):
+    for name, job in islice(as_dict(workflow.get("jobs")).items(), ITEMS_MAX):
+        is_optional = get_text(job, "continue-on-error") == "true"
+        if is_optional or re.match("windows|macos", get_text(job, "runs-on")):
             continue
         defaults = (
-            _get_text(item, "defaults", "run", "working-directory") for item in (job, workflow)
+            get_text(item, "defaults", "run", "working-directory") for item in (job, workflow)
         )
         directory = next(filter(None, defaults), "")
+        declared = get_nested(job, "services")
+        services = {
+            key: {
+                "image": table if isinstance(table, str) else get_text(table, "image"),
+                "environment": get_nested(table, "env"),
+                "ports": get_nested(table, "ports"),
+            }
+            for key, table in islice((as_dict(declared) or {"": declared}).items(), ITEMS_MAX)
+            if table
+        }
+        envs = (
+            get_nested(item, "env") for item in (workflow, job, *as_list(get_nested(job, "steps")))
+        )
         steps = (
             CiStep(
-                name=_get_text(step, "name"),
-                script=_get_text(step, "run"),
-                action=_get_text(step, "uses").partition("@")[0],
-                directory=_get_text(step, "working-directory")
-                or _get_text(step, "with", "working-directory")
+                name=get_text(step, "name"),
+                script=get_text(step, "run"),
+                action=get_text(step, "uses").partition("@")[0],
+                directory=get_text(step, "working-directory")
+                or get_text(step, "with", "working-directory")
                 or directory,
-                variables=_format_variables(get_nested(job, "env"), get_nested(step, "env")),
+                variables=_format_variables(
+                    get_nested(job, "env"), get_nested(step, "env"), has_services=bool(services)
+                ),
             )
-            for step in _as_list(get_nested(job, "steps")) or [job]  # it may call a workflow
-            if _get_text(step, "continue-on-error") != "true"
+            for step in as_list(get_nested(job, "steps")) or [job]  # it may call a workflow
+            if get_text(step, "continue-on-error") != "true"
         )
         yield CiJob(
-            file=file, name=name, steps=tuple(steps), has_services="services" in _as_dict(job)
+            file=file,
+            name=name,
+            steps=tuple(steps),
+            services=services,
+            variables=_merge_variables(*envs) if services else {},
         )
 
 
 def _list_gitlab_jobs(project: Project, document: dict[str, Any]) -> Iterator[CiJob]:
-    includes = _as_list(document.get("include"))
-    patterns = (item if isinstance(item, str) else _get_text(item, "local") for item in includes)
-    for file in _find_files(project, (item.lstrip("/") for item in patterns)):
-        included = _read_yaml(project, file)
+    includes = as_list(document.get("include"))
+    patterns = (item if isinstance(item, str) else get_text(item, "local") for item in includes)
+    for file in find_files(project, (item.lstrip("/") for item in patterns)):
+        included = read_yaml(project, file)
         yield from [CiJob(file=file, is_unreadable=True)] if included is None else ()
         document = (included or {}) | document
-    defaults = {"before_script": document.get("before_script"), **_as_dict(document.get("default"))}
+    defaults = {key: document.get(key) for key in ("before_script", "services")} | as_dict(
+        document.get("default")
+    )
     for name, table in islice(document.items(), ITEMS_MAX):
-        job = defaults | _resolve_gitlab_job(document, table)
+        job = defaults | resolve_inheritance(document, table)
         is_optional = job.get("allow_failure") == "true" or job.get("when") == "manual"
         if name.startswith(".") or "script" not in job or is_optional or "environment" in job:
             continue
-        items = [*_as_list(job["before_script"]), *_as_list(job["script"])]
-        lines = (line for item in items for line in _as_list(item) if isinstance(line, str))
+        items = [*as_list(job["before_script"]), *as_list(job["script"])]
+        lines = (line for item in items for line in as_list(item) if isinstance(line, str))
+        variables = _merge_variables(document.get("variables"), job.get("variables"))
+        services = {
+            image: {
+                "image": image,
+                "environment": variables | _merge_variables(get_nested(item, "variables")),
+            }
+            for item in as_list(job["services"])
+            for image in [item if isinstance(item, str) else get_text(item, "name")]
+        }
         step = CiStep(
             name=name,
             script="\n".join(islice(lines, ITEMS_MAX)),
-            variables=_format_variables(job.get("variables")),
+            variables=_format_variables(job.get("variables"), has_services=bool(services)),
         )
-        yield CiJob(file=_GITLAB_FILE, name=name, steps=(step,), has_services="services" in job)
+        yield CiJob(
+            file=_GITLAB_FILE, name=name, steps=(step,), services=services, variables=variables
+        )
 
 
-def _resolve_gitlab_job(document: dict[str, Any], table: object) -> dict[str, Any]:
-    """Return a job with what it inherits through `extends` and YAML's merge key."""
+def resolve_inheritance(document: dict[str, Any], table: object) -> dict[str, Any]:
+    """Return a table with what it inherits through GitLab's `extends` and YAML's merge key."""
     job: dict[str, Any] = {}
-    tables = [_as_dict(table)]
+    tables = [as_dict(table)]
     for current in islice(tables, EXTENDS_MAX):  # the list grows during the loop
         job = current | job
-        names = (name for name in _as_list(current.get("extends")) if isinstance(name, str))
-        parents = [*_as_list(current.get("<<")), *reversed(list(map(document.get, names)))]
-        tables += map(_as_dict, parents)
+        names = (name for name in as_list(current.get("extends")) if isinstance(name, str))
+        parents = [*as_list(current.get("<<")), *reversed(list(map(document.get, names)))]
+        tables += map(as_dict, parents)
     return job

@@ -375,8 +375,10 @@ def _find_refused_connection_blocker(run: _ParsedRun) -> Blocker | None:
 def format_port_hint(port: object = "N") -> str:
     """Return the hint for a local service that the tests cannot reach."""
     return (
-        f"Start the service if it is not running, and set `ports = [{port}]` in .waggle.toml or "
-        f"allow access to its port: --port {port}"
+        "Give every run its own server with a [services] table in .waggle.toml; `waggle init` "
+        "proposes one from a compose file or CI workflow. Or start the service and share it, which "
+        f"lets agents and tests change its data: set `ports = [{port}]` in .waggle.toml, or pass "
+        f"--port {port}"
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
 from msgspec import Struct, structs
@@ -27,12 +27,14 @@ from waggle.testrunner.check_trace import (
     split_script,
 )
 from waggle.testrunner.ci_workflows import CiJob, CiStep
+from waggle.testrunner.containers import list_job_containers
 from waggle.testrunner.detect import PackageTests
 from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.relative_paths import prepend_cd
 
 DIRECTORY_CHARS_MAX = 200
+_NEEDS_SERVICES = "CI starts services for it that [services] does not declare"
 _SHIPS = re.compile(r"(?i)\b(?:deploy|publish|release|push|upload|ssh|scp|kubectl)\b(?<!--release)")
 _NOT_FOR_CHANGES = re.compile(r"(?i)deploy|publish|release|pages|docs?\b|bench|docker|image")
 _CHANGES_OR_WAITS = re.compile(r"fix|watch|update|write|debug|\b(?:dev|ui|open|cov\w*)\b")
@@ -79,15 +81,21 @@ def propose_tests(
     tests: Sequence[str],
     setup: str | None,
     slow_tests: Sequence[str] = (),
+    services: Collection[str | int] = (),
     commands_max: int,
 ) -> Proposal:
-    """Return `tests` and `setup`, extended by the checks of `project` that they do not run."""
+    """Return `tests` and `setup`, extended by the checks of `project` that they do not run.
+
+    `services` has the kinds, names and ports of the services that the tests get.
+    """
     tracer = CheckTracer(project)
     prepared = tracer.trace_script(setup or "")
     running = [item for command in (*tests, *slow_tests) for item in tracer.trace_script(command)]
     proposed, setup_steps = list(tests), list[Step]()
     unrun: dict[UnrunCheck, list[Invocation]] = {}
-    declared = list(_list_ci_checks(tracer)) or list(_list_declared_checks(tracer, packages))
+    declared = list(_list_ci_checks(tracer, services)) or list(
+        _list_declared_checks(tracer, packages)
+    )
     for check in (*_list_package_checks(tracer, packages, has_tests=bool(tests)), *declared):
         obstacle = _find_obstacle(project, check)
         if not check.invocations or not tracer.is_covered(check.invocations, running + prepared):
@@ -196,7 +204,7 @@ def _changes_files(check: _Check) -> bool:
     )
 
 
-def _list_ci_checks(tracer: CheckTracer) -> Iterator[_Check]:
+def _list_ci_checks(tracer: CheckTracer, services: Collection[str | int]) -> Iterator[_Check]:
     """Yield the checks of every job. A build is the setup of later tests, or else a check."""
     for job in islice(ci_workflows.read_jobs(tracer.project), STEPS_MAX):
         if job.is_unreadable:
@@ -205,6 +213,7 @@ def _list_ci_checks(tracer: CheckTracer) -> Iterator[_Check]:
         installs: list[Step] = []
         builds: list[_Check] = []
         has_tests = False
+        lacks_service = not all(item.is_replaced(services) for item in list_job_containers(job))
         for check in (item for step in job.steps for item in _list_step_checks(tracer, job, step)):
             if checks.INSTALL.match(check.step.command):
                 installs += [] if _find_obstacle(tracer.project, check) else [check.step]
@@ -223,7 +232,7 @@ def _list_ci_checks(tracer: CheckTracer) -> Iterator[_Check]:
                 yield structs.replace(
                     check,
                     setup=(*installs, *usable) if usable else (),
-                    obstacle="CI starts services for it" if job.has_services else check.obstacle,
+                    obstacle=_NEEDS_SERVICES if lacks_service else check.obstacle,
                 )
         if has_tests or not _NOT_FOR_CHANGES.search(f"{job.file} {job.name}"):
             yield from builds

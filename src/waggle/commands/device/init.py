@@ -10,7 +10,7 @@ import psutil
 
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
-from waggle.commands.proposed_tests import EDIT_HINT, ProposedTests
+from waggle.commands.proposed_tests import EDIT_HINT, TABLE_HINT, ProposedServices, ProposedTests
 from waggle.errors import WaggleError
 from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
@@ -124,6 +124,8 @@ class Initialised(Model, frozen=True, kw_only=True):
     """Remaining manual steps for those agents, and anything that was left unchanged."""
     proposal: ProposedTests | None = None
     """The settings that would run the project's checks. `init` neither writes nor runs them."""
+    services: ProposedServices | None = None
+    """The proposed `[services]` and `[try]` tables. The checks in `proposal` may need them."""
 
 
 _ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
@@ -146,6 +148,11 @@ def _format_init(result: Initialised) -> Iterator[str]:
             yield f"to run them, {EDIT_HINT}:"
             yield from (f"    {line}" for line in result.proposal.toml.splitlines())
         yield from (f"cannot run: {check}" for check in result.proposal.untranslated)
+    if result.services is not None:
+        if result.services.toml:
+            yield f"to start the project's servers for each run, {TABLE_HINT}:"
+            yield from (f"    {line}".rstrip() for line in result.services.toml.splitlines())
+        yield from (f"note: {note}" for note in result.services.notes)
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
         yield "next: waggle sync"
@@ -175,8 +182,9 @@ def init(
 ) -> Initialised:
     """Set up waggle in this repository.
 
-    Creates waggle's store under .git. It is safe to run again. Also proposes test commands for
-    .waggle.toml, from the CI workflow or the package scripts, but runs none of them.
+    Creates waggle's store under .git. It is safe to run again. Also proposes test commands and
+    services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs
+    none of them.
     """
     if remove and (remote or not agent):
         raise WaggleError(
@@ -192,9 +200,11 @@ def init(
     if agent_plan and remove:
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
-    from waggle.commands.test_detection import propose_test_settings  # slow to import
+    from waggle.commands.service_detection import propose_services  # slow to import
+    from waggle.commands.test_detection import propose_test_settings
 
     owner, created, public_key = _create_store(context)
+    services, service_keys = propose_services(context)
     return Initialised(
         replica=owner.replica,
         created=created,
@@ -203,7 +213,8 @@ def init(
         remotes=_add_remotes(context, remote),
         files=agent_plan.apply() if agent_plan else [],
         notes=agent_plan.notes if agent_plan else (),
-        proposal=propose_test_settings(context),
+        proposal=propose_test_settings(context, services=service_keys),
+        services=services,
     )
 
 

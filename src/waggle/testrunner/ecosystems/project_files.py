@@ -77,9 +77,10 @@ class Project:
     @cached_property
     def files(self) -> tuple[str, ...]:
         """The project's own files, shallowest first, up to `FILES_MAX`."""
-        return tuple(islice(self._walk_files(), FILES_MAX))
+        return tuple(islice(self.walk_files(), FILES_MAX))
 
-    def _walk_files(self) -> Iterator[str]:
+    def walk_files(self) -> Iterator[str]:
+        """Yield the project's own files, shallowest first."""
         directories = [""]
         for directory in directories:  # breadth first: the list grows during the loop
             try:

@@ -74,7 +74,7 @@ def find_test_command(project: Project) -> TestCommand | None:
     has_own_setup = settings or project.find_existing(*_VENVS, "manage.py")
     if not tests or (not has_own_setup and _are_all_in_subprojects(project, tests)):
         return None
-    pythons = _list_interpreters(project)
+    pythons = list_interpreters(project)
     texts = list(map(project.read_text, tests[:SOURCES_MAX]))
     django_command = _find_django_command(project, pythons[0], tests)
     if django_command and not _tests_django_with_pytest(project, settings, texts):
@@ -199,7 +199,7 @@ def _build_script_test_command(python: str, tests: list[str]) -> TestCommand:
     )
 
 
-def _list_interpreters(project: Project) -> list[str]:
+def list_interpreters(project: Project) -> list[str]:
     """Return the interpreters to try, the project's own virtual environments first."""
     directories = _list_usual_venvs(project)
     for tool_dir in (".tox", ".nox"):
