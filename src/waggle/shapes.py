@@ -68,7 +68,7 @@ from waggle.commands.members.output import AgentShape
 from waggle.commands.members.pools import Invited, Revoked
 from waggle.commands.members.retirement import Retired
 from waggle.commands.members.trust import Decreed, DecreeShape, MemberList, MemberShape, PoolShape
-from waggle.commands.proposed_tests import ProposedTests
+from waggle.commands.proposed_tests import ProposedServices, ProposedTests
 from waggle.commands.race.clean import Cleaned, LeftShape
 from waggle.commands.race.output import RunShape
 from waggle.commands.race.stop import StoppedRace
@@ -290,6 +290,7 @@ __all__ = [
     "PoolShape",
     "Prime",
     "Problem",
+    "ProposedServices",
     "ProposedShape",
     "ProposedTests",
     "Protection",

@@ -508,7 +508,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Initialised:
-        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands for .waggle.toml, from the CI workflow or the package scripts, but runs none of them."""
+        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them."""
     def plan(
         self,
         goal: str,
