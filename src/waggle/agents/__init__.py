@@ -7,6 +7,7 @@ hidden_tests         tests that agents cannot see
 run_planning         plans the runs of a race
 stop_requests        requests from other processes to stop a race or a run
 attempt              runs one agent
+run_context          the settings and resources that attempts share
 conversation         resumes its conversation and follows its output
 launcher             builds an agent's command line and environment
 instructions         the instructions that clients get after the task

@@ -6,21 +6,19 @@ import asyncio
 import glob
 import os
 from collections.abc import Callable
-from typing import Protocol
 
 import msgspec
-from msgspec import Struct
 
 from waggle.agents import clients, final_message, reports, sessions, uncaptured_files
 from waggle.agents.change_warnings import format_paths, iter_change_warnings
 from waggle.agents.checkpointer import Checkpointer, NotSavedError
-from waggle.agents.conversation import SILENCE_TIMEOUT_S, Conversation
-from waggle.agents.credentials import LoginManager
+from waggle.agents.conversation import Conversation
 from waggle.agents.denied_hosts import DeniedHosts
 from waggle.agents.events import Event, EventName
 from waggle.agents.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
+from waggle.agents.run_context import RaceContext, RaceOptions
 from waggle.agents.sessions import EarlierWork, get_session_dir
 from waggle.agents.submission import (
     NOTE_CHARS_MAX,
@@ -39,53 +37,19 @@ from waggle.sandbox import process
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.services.run import ServiceRun
+from waggle.sandbox.services.spec import ServiceError
 from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
-from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.messages import read_agent_message
 from waggle.worktree.run_dirs import Worktree
 
-CHAIN_BYTES_MAX = 1024 * 1024
-"""By default, a candidate whose change is larger than this gets a warning flag."""
-AGENT_TIMEOUT_S = 3600.0
-"""The default time limit for an agent."""
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
-
-
-class RaceOptions(Struct, frozen=True, kw_only=True):
-    """Settings for running a race on this machine."""
-
-    directory: str
-    """The parent of the run directories. It is outside the repository."""
-    jobs: int
-    checkpoint_s: float = 5.0
-    timeout_s: float = AGENT_TIMEOUT_S
-    silence_s: float = SILENCE_TIMEOUT_S
-    chain_bytes_max: int = CHAIN_BYTES_MAX
-    session: str | None = None
-
-
-class BrokerPool(Protocol):
-    """The brokers through which sandboxed agents reach waggle."""
-
-    def open(self, run: Run, by: Agent, tree: str) -> str:
-        """Start a broker for `run` and return the path of its socket."""
-
-    def has_seen_candidates(self, run: Run) -> bool:
-        """Return whether `run` has seen other agents' candidates."""
-
-
-class RaceContext(Struct, frozen=True, kw_only=True):
-    """The resources that all attempts of a race share."""
-
-    test_env: TestEnvironment
-    brokers: BrokerPool
-    logins: LoginManager
 
 
 def build_agent_identity(run: Run, session: str | None) -> Agent:
@@ -214,7 +178,7 @@ class AttemptRunner:
             uncaptured_files.mark_unsaved(self.directory)
             raise
         except WaggleError as error:
-            if was_git_killed_by_signal(error):
+            if was_git_killed_by_signal(error) or isinstance(error, ServiceError):
                 raise
             self._record_run_end("crashed", process_end, f"{error.message}. {error.next_step}")
             await self._save_session(tree)
@@ -237,8 +201,7 @@ class AttemptRunner:
 
     async def _run_agent(self, tree: Worktree) -> ProcessEnd:
         """Run the agent, and start over if its client cannot resume the conversation."""
-        with self._denied.create_gateway() as gateway:
-            process_end = await self._run_client(tree, gateway, restart=False)
+        process_end = await self._run_with_services(tree, restart=False)
         has_failed = process_end.exit and not (self.is_stopped or process_end.timed_out)
         if has_failed and self.conversation.has_failed_to_resume():
             self._emit(
@@ -246,15 +209,21 @@ class AttemptRunner:
                 message="the client could not resume the conversation; starting a new one",
             )
             process.remove_pid_file(self.outcome_path)
-            with self._denied.create_gateway() as gateway:
-                process_end = await self._run_client(tree, gateway, restart=True)
+            process_end = await self._run_with_services(tree, restart=True)
         return process_end
 
+    async def _run_with_services(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
+        async with ServiceRun(
+            "agent", lambda text: self._emit("warning", message=text)
+        ) as services:
+            with self._denied.create_gateway() as gateway:
+                return await self._run_client(tree, gateway, services, restart=restart)
+
     async def _run_client(
-        self, tree: Worktree, gateway: NetworkGateway, *, restart: bool
+        self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
     ) -> ProcessEnd:
         start, stdin = await asyncio.to_thread(
-            self._build_start_and_stdin, tree, gateway, restart=restart
+            self._build_start_and_stdin, tree, gateway, services, restart=restart
         )
         for warning in self.race_context.logins.take_warnings():
             self._emit("warning", message=warning)
@@ -263,6 +232,7 @@ class AttemptRunner:
             start.argv,
             cwd=start.cwd,
             env=start.env,
+            fds=start.fds,
             stdin=stdin,
             log_path=self.log_path,
             pid_file=self.pid_file,
@@ -290,6 +260,8 @@ class AttemptRunner:
             outcome = await process.wait_for_process(
                 agent_process, self.options.timeout_s, self.pid_file, self.log_path
             )
+            if not self.is_stopped:
+                services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
             return self._save_process_end(outcome)
         finally:
             # This also runs when the operator stops the race: the agent's work so far is saved, and
@@ -301,7 +273,7 @@ class AttemptRunner:
             await asyncio.to_thread(self.race_context.logins.sync_and_untrack_home, tree.home)
 
     def _build_start_and_stdin(
-        self, tree: Worktree, gateway: NetworkGateway, *, restart: bool
+        self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
     ) -> tuple[ProgramStart, bytes]:
         """Return how to start the client in `tree`, and its standard input."""
         test_env = self.race_context.test_env
@@ -320,6 +292,7 @@ class AttemptRunner:
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
             gateway=gateway,
+            services=services,
         )
 
     # --- Finishing the run -----------------------------------------------------------------------

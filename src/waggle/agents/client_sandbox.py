@@ -13,16 +13,17 @@ from msgspec.structs import replace
 from waggle.agents import clients
 from waggle.agents.client_config import references
 from waggle.agents.client_config.discovery import ClientConfig, Project, discover_client_config
-from waggle.agents.client_config.homes import CLIENT_HOMES, redirect_config_dir_env_vars
+from waggle.agents.client_config.homes import CLIENT_HOMES, ClientHome, redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import Installer
 from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
 from waggle.agents.credentials import LoginManager
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
-from waggle.sandbox.base import ProgramStart
+from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.proxy_env import is_proxy_variable
+from waggle.sandbox.services.run import ServiceRun
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.text import sanitize_line
 from waggle.worktree import agent_home, run_dirs
@@ -46,6 +47,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     *,
     variables: Mapping[str, str],
     gateway: NetworkGateway,
+    services: ServiceRun | None = None,
     broker: str | None = None,
     directory: str = "",
 ) -> ProgramStart:
@@ -62,18 +64,12 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
         project = _list_project_files(test_env.repository, client)
         config = discover_client_config(client, argv, test_env.home, environ, project)
         environ = {**config.dotenv, **environ}
-        withholds_tokens = sandbox.policy.withholds_forge_tokens
-        if withholds_tokens:
+        if sandbox.policy.withholds_forge_tokens:
             config.home_files.pop(_GH_LOGINS, None)
         _copy_project_files(root or "", tree, sorted(config.project_files))
-        if sandbox.capabilities.has_own_home:
-            installer.install_config(config)
-            _install_credentials(logins, client, config, tree.home, visible_home)
-            environ.update(_read_keyring_login(logins, client, config, skips_gh=withholds_tokens))
-            if withholds_tokens:  # the settings of an MCP server may contain one
-                scrubbing.scrub_secrets([tree.home], forge_tokens.list_token_values(environ))
-        else:  # it uses the user's real home directory
-            logins.refresh_user_login(client)
+        environ |= _install_settings_and_login(
+            sandbox, logins, installer, tree, client, config, environ
+        )
     if sandbox.capabilities.has_own_home:
         environ = redirect_config_dir_env_vars(environ, visible_home)
     is_provider_key = clients.build_api_key_filter(command)
@@ -81,7 +77,8 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     if root and not sandbox.capabilities.keeps_repository_path:
         _copy_project_files(root, tree, _list_project_paths(root, find_paths_in_argv(argv, root)))
     try:
-        if sandbox.policy.allowed_hosts is not None:
+        sandbox = services.open(sandbox, tree, test_env.entropy) if services else sandbox
+        if sandbox.is_proxied:
             model_hosts = find_model_hosts(client, config, argv, environ, is_provider_key)
             configured_env = {**environ, **config.environ, **variables}
             sandbox = gateway.open(sandbox, tree, configured_env, model_hosts)
@@ -103,7 +100,42 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     if client is not None:
         messages = _describe_withheld(test_env, client, config, installer, start)
         logins.add_warnings([sanitize_line(message, 2000) for message in messages])
-    return gateway.route_through_proxy(start)
+    start = gateway.route_through_proxy(start)
+    keys = (name for name in start.env if name in config.variables or is_provider_key(name))
+    return (
+        services.attach(start, keys, _list_home_files(client, visible_home)) if services else start
+    )
+
+
+def _install_settings_and_login(
+    sandbox: Sandbox,
+    logins: LoginManager,
+    installer: Installer,
+    tree: Worktree,
+    client: str,
+    config: ClientConfig,
+    environ: Mapping[str, str],
+) -> dict[str, str]:
+    """Put the client's files into the run's home, and return the variables with its login."""
+    if not sandbox.capabilities.has_own_home:  # it uses the user's real home directory
+        logins.refresh_user_login(client)
+        return {}
+    withholds_tokens = sandbox.policy.withholds_forge_tokens
+    installer.install_config(config)
+    _install_credentials(logins, client, config, tree.home, sandbox.get_home_dir(tree))
+    variables = _read_keyring_login(logins, client, config, skips_gh=withholds_tokens)
+    if withholds_tokens:  # the settings of an MCP server may contain one
+        scrubbing.scrub_secrets(
+            [tree.home], forge_tokens.list_token_values({**environ, **variables})
+        )
+    return variables
+
+
+def _list_home_files(client: str | None, home: str) -> list[str]:
+    """Return the paths in `home` that may hold the credentials of `client`."""
+    spec = CLIENT_HOMES.get(client or "", ClientHome())
+    names = (*spec.settings, *([spec.login.relative_path] if spec.login else ()))
+    return [os.path.join(home, name) for name in names]
 
 
 def _remove_proxy_from_claude_settings(home: str) -> None:

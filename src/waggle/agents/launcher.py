@@ -14,6 +14,7 @@ from waggle.agents.reports import REPORT_FILE
 from waggle.log.entry import Agent
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
+from waggle.sandbox.services.run import ServiceRun
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.testrunner.relative_paths import strip_leading_cd
@@ -38,6 +39,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     variables: Mapping[str, str],
     broker: str,
     gateway: NetworkGateway,
+    services: ServiceRun,
 ) -> tuple[ProgramStart, bytes]:
     """Return how to start `command` on `task` in `tree`, and its standard input."""
     directory, tests = task.body.folder or "", task.body.tests
@@ -61,6 +63,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         launch.argv,
         variables={**launch.env, **variables},
         gateway=gateway,
+        services=services,
         broker=broker,
         directory=directory,
     )

@@ -21,6 +21,7 @@ from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.services.run import ServiceRun
 from waggle.state.query_costs import AskEnd
 from waggle.testrunner import runner
 from waggle.testrunner.runner import TestEnvironment
@@ -97,22 +98,29 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
+    services = ServiceRun("reviewer", test_env.warn)
     try:
-        if answer_file is not None:
-            with contextlib.suppress(FileNotFoundError):  # the project has no such file
-                os.remove(os.path.join(tree.tree, answer_file))
+        for stale in (log_path, *([os.path.join(tree.tree, answer_file)] if answer_file else ())):
+            with contextlib.suppress(FileNotFoundError):  # usually neither exists
+                os.remove(stale)
         start, stdin = await asyncio.to_thread(
-            _build_start_and_stdin, test_env, logins, gateway, tree, command, prompt, run_label
+            _build_start_and_stdin,
+            test_env,
+            logins,
+            (gateway, services),
+            tree,
+            command,
+            prompt,
+            run_label,
         )
         for warning in logins.take_warnings():
             on_warning(warning)
-        with contextlib.suppress(FileNotFoundError):  # remove the log of an earlier query
-            os.remove(log_path)
         pid_file = f"{directory}.process"
         agent_process = await process.start_process(
             start.argv,
             cwd=start.cwd,
             env=start.env,
+            fds=start.fds,
             stdin=stdin,
             log_path=log_path,
             pid_file=pid_file,
@@ -123,11 +131,13 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
                 agent_process, timeout_s, pid_file, log_path
             )
             process.remove_pid_file(pid_file)
+            services.raise_for_failure(log_path, was_stopped=process_end.timed_out)
         finally:
             answer = _read_answer(spec, tree, log_path, process_end, answer_file)
             on_answer(answer)
     finally:
         gateway.close()
+        await services.close()
         ended.set()
         logins.sync_and_untrack_home(tree.home)
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
@@ -140,7 +150,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
 def _build_start_and_stdin(
     test_env: TestEnvironment,
     logins: LoginManager,
-    gateway: NetworkGateway,
+    access: tuple[NetworkGateway, ServiceRun],
     tree: Worktree,
     command: clients.AgentCommand,
     prompt: str,
@@ -153,8 +163,16 @@ def _build_start_and_stdin(
         can_nest=test_env.sandbox.supports_nesting,
     )
     variables = {**launch.env, "WAGGLE_RUN": run_label}
+    gateway, services = access
     start = wrap_client_command(
-        test_env, logins, tree, command, launch.argv, variables=variables, gateway=gateway
+        test_env,
+        logins,
+        tree,
+        command,
+        launch.argv,
+        variables=variables,
+        gateway=gateway,
+        services=services,
     )
     return start, launch.stdin
 

@@ -16,15 +16,17 @@ from typing import Any
 import msgspec
 
 from waggle.agents import clients, feedback, judging, stop_requests, uncaptured_files
-from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
+from waggle.agents.attempt import AttemptRunner
 from waggle.agents.client_sandbox import create_login_manager
 from waggle.agents.events import Event, EventName
 from waggle.agents.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
+from waggle.agents.run_context import BrokerPool, RaceContext, RaceOptions
 from waggle.agents.submission import Publish
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
+from waggle.sandbox.services.spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
@@ -213,6 +215,8 @@ class Race:
         """
         space, body, suite = self.space, self.task.body, self._suite
         base, logs = body.base or "", f"{self.log_dir}/base"
+        if self.publish is None:
+            await suite.require_working_services(base)
         if self.publish is not None or baselines.load_current_baseline(space, self.task.id):
             return
         if not body.tests:
@@ -479,7 +483,11 @@ class Race:
             logs=self.log_dir,
             report_progress=lambda message: self._emit("finals", message=message),
         )
-        self.distinguishing_tests = await cross_tests.run()
+        try:
+            self.distinguishing_tests = await cross_tests.run()
+        except ServiceError as error:
+            cause = error.message.partition(":\n")[0]
+            self._emit("warning", message=f"the candidates were not compared, because {cause}")
 
     def remove_run_dirs(self) -> None:
         """Remove the run directories whose work is saved, including those of a killed race.

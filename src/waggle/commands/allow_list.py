@@ -13,9 +13,11 @@ from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network import gateway
+from waggle.sandbox.services import checks, host
 from waggle.state.tasks import Task
 from waggle.utils.files import write_private_file
 from waggle.workqueue import policy, target
+from waggle.worktree import commits
 
 _RACE_HOSTS_FILE = "network.json"
 _FORGE_TABLE = re.compile(rb"""^[ \t\["']*forge["']?[ \t]*[].=]""", re.MULTILINE)
@@ -79,9 +81,25 @@ def is_forge_configured(context: Context, policy_commit: str | None) -> bool:
 
 
 def announce_allow_list(context: Context, sandbox: Sandbox) -> None:
-    """Warn about gaps in the allow-list, or raise `environment` if it cannot be enforced."""
+    """Warn about what agents can reach in spite of the allow-list and their own services.
+
+    Raise if the list cannot be enforced or the services cannot work.
+    """
     gateway.require_enforceable_allow_list(sandbox)
-    if warning := gateway.describe_partial_enforcement(sandbox):
+    if not sandbox.policy.services and policy.parse_service_policy(read_checkout_file(context)):
+        raise WaggleError(
+            "invalid",
+            f"nothing was started: your {policy.POLICY_FILE} has [services], but the target "
+            "branch's has not, so agents would use your own servers",
+            "Commit the file to the target branch, and push it if that has a remote.",
+        )
+    checks.require_usable_services(sandbox)
+    warnings = (
+        *host.stop_abandoned_services(sandbox.runs_dir, sandbox.environ),
+        gateway.describe_partial_enforcement(sandbox),
+        *checks.list_service_warnings(sandbox),
+    )
+    for warning in filter(None, warnings):
         context.emit("warning", warning)
 
 
@@ -100,4 +118,9 @@ def describe_settings_change(context: Context, base: str, commit: str) -> str:
         return f"{policy.POLICY_FILE}, which is invalid before or after it"
     if before.network != after.network:
         return "the network allow-list"
+    changed = (
+        change.path for change in commits.list_file_changes(context.repository, base, commit)
+    )
+    if files := before.filter_service_files(changed):
+        return f"{files[0]}, which a service uses outside the sandbox"
     return policy.describe_test_settings_change(before, after)

@@ -13,7 +13,7 @@ from typing import TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.attempt import AGENT_TIMEOUT_S
+from waggle.agents.run_context import AGENT_TIMEOUT_S
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.sandbox_options import SandboxOptions, build_test_environment
@@ -84,6 +84,8 @@ def warn_about_unused_settings(context: Context) -> None:
         context.emit("warning", warning)
     with suppress(WaggleError):  # A mistake is reported once it is committed.
         local = policy.parse_policy(allow_list.read_checkout_file(context)).policy
+        if not committed.policy.services:  # a first table applies immediately
+            local = replace(local, services={})
         if changed := policy.describe_test_settings_change(committed.policy, local):
             context.emit("warning", f"your change to {changed} applies once it is committed")
 

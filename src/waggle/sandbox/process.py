@@ -65,6 +65,7 @@ async def start_process(
     stdin: bytes,
     log_path: str,
     pid_file: str,
+    fds: Sequence[int] = (),
 ) -> asyncio.subprocess.Process:
     """Start a program as the leader of a new process group, appending its output to `log_path`.
 
@@ -86,7 +87,7 @@ async def start_process(
                 stdout=sink,
                 stderr=asyncio.subprocess.STDOUT,
                 start_new_session=True,
-                pass_fds=inherited_fds,
+                pass_fds=(*inherited_fds, *fds),
             )
     except (OSError, ValueError) as error:
         raise WaggleError(

@@ -11,6 +11,7 @@ environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
 settings             the commands, limits and excuses that decide how a tree is tested
 runner               runs test commands in a sandboxed checkout
+service_failures     tells a failing service from a tree that breaks it
 shared_ports         keeps test runs without a private network from colliding on ports
 baselines            runs the tests on the base, and compares later runs with that
 baseline_check       decides whether the baseline can judge a change on this machine

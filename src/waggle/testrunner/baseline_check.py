@@ -52,6 +52,7 @@ async def check_baseline(
     the slow tests, which judge no single candidate. Raises SetupError.
     """
     environments = suite_runner.environments
+    await suite_runner.require_working_services(commit)
     tested = await suite_runner.run_baseline(commit, on_command_start)
     warnings = []
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race

@@ -22,7 +22,7 @@ from waggle.errors import FailedError
 from waggle.sandbox import mounts, process, withheld
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.network.hosts import ALLOW_HINT
+from waggle.sandbox.network.hosts import explain_denied_hosts
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner import runner
@@ -93,8 +93,8 @@ class SetupError(FailedError):
         signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))
         self.blocker = next(signs, None)
         if denied_hosts:
-            cause = f"the network allow-list denied {', '.join(denied_hosts)}"
-            self.blocker = Blocker(message=cause, next_step=f"To {ALLOW_HINT}.")
+            cause, remedy = explain_denied_hosts(denied_hosts)
+            self.blocker = Blocker(message=cause, next_step=f"To {remedy}.")
         elif self.blocker is None and (suspects := withheld.find_suspects(sandbox, command, text)):
             cause, remedy = withheld.format_withheld(suspects)
             self.blocker = Blocker(message=cause, next_step=remedy)
@@ -144,6 +144,8 @@ class EnvironmentCache:
         self.setup_command = setup_command
         self.target: str | None = None
         """A commit that no candidate controls, on which a failed setup is tried for comparison."""
+        self.checked_targets: set[str] = set()
+        """The commits on which the services have been seen to start."""
         self._directory = directory
         self._scratch = ScratchDir(base_env.sandbox.runs_dir)
         self._log_dir = log_dir

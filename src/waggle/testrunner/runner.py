@@ -20,6 +20,7 @@ from waggle.sandbox import ignored_files, mounts, process, scrubbing
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.services.run import ServiceRun
 from waggle.sandbox.withheld import find_suspects, find_suspects_in_project, format_withheld
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import checkout, command_paths, reporting, shared_ports
@@ -272,7 +273,7 @@ async def _run_test_command(
     )
     command = await prepare_test_command(env, tree, reporting.preserve_reporters(test))
     counters = os.path.join(reporter_env.report_dir, "network-counters")
-    is_private = env.sandbox.capabilities.has_private_network
+    is_private = env.sandbox.has_own_ports
     save_counters = (
         "sh",
         "-c",
@@ -394,7 +395,7 @@ async def check_out_commit(
     return tree
 
 
-async def run_in_sandbox(  # noqa: PLR0913 - four of them are independent options
+async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent options
     env: TestEnvironment,
     tree: Worktree,
     command: str,
@@ -405,10 +406,12 @@ async def run_in_sandbox(  # noqa: PLR0913 - four of them are independent option
     gateway: NetworkGateway | None = None,
     extra_env: Mapping[str, str] | None = None,
     wrapper: Sequence[str] = (),
+    services: ServiceRun | None = None,
 ) -> ProcessEnd:
     """Run `command` in a checkout until it exits or times out, with `extra_env` added.
 
-    It has network access only if it is given a `gateway`. `wrapper` precedes its shell.
+    It has network access only if it is given a `gateway`. `wrapper` precedes its shell. Without
+    `services`, it gets those of a test or of the setup. Raise `ServiceError` if they fail.
     """
     with contextlib.suppress(FileNotFoundError):  # left by an earlier, unfinished run
         os.remove(log)
@@ -416,17 +419,29 @@ async def run_in_sandbox(  # noqa: PLR0913 - four of them are independent option
     # (store/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
     argv = process.build_shell_argv(command_paths.expand_home_in_command(command, env.home))
-    sandbox = gateway.open(env.sandbox, tree, variables) if gateway else env.sandbox
-    launch = sandbox.wrap_command(
-        tree, (*wrapper, *argv), variables, network=gateway is not None, exposed_paths=hidden_mounts
-    )
-    launch = gateway.route_through_proxy(launch) if gateway else launch
     process_file = f"{tree.run_dir}.process"
-    started = await process.start_process(
-        launch.argv, cwd=launch.cwd, env=launch.env, stdin=b"", log_path=log, pid_file=process_file
-    )
-    process_end = await process.wait_for_process(started, limit_s, process_file, log)
-    process.remove_pid_file(process_file)
+    async with contextlib.AsyncExitStack() as stack:
+        services = services or await stack.enter_async_context(
+            ServiceRun("setup" if gateway else "test", env.warn)
+        )
+        sandbox = await asyncio.to_thread(services.open, env.sandbox, tree, env.entropy)
+        sandbox = gateway.open(sandbox, tree, variables) if gateway else sandbox
+        launch = sandbox.wrap_command(
+            tree, (*wrapper, *argv), variables, network=bool(gateway), exposed_paths=hidden_mounts
+        )
+        launch = services.attach(gateway.route_through_proxy(launch) if gateway else launch)
+        started = await process.start_process(
+            launch.argv,
+            cwd=launch.cwd,
+            env=launch.env,
+            fds=launch.fds,
+            stdin=b"",
+            log_path=log,
+            pid_file=process_file,
+        )
+        process_end = await process.wait_for_process(started, limit_s, process_file, log)
+        process.remove_pid_file(process_file)
+        services.raise_for_failure(log, was_stopped=process_end.timed_out)
     if process_end.timed_out:
         return ProcessEnd(exit=124, timed_out=True, duration_ms=process_end.duration_ms)
     return process_end

@@ -18,9 +18,10 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.sandbox.process import ProcessEnd, kill_orphans
+from waggle.sandbox.services.spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner import baselines, checkout, flaky, known_flaky, runner
+from waggle.testrunner import baselines, checkout, flaky, known_flaky, runner, service_failures
 from waggle.testrunner.baselines import BaselineRun
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.environments import EnvironmentCache, SetupError
@@ -141,8 +142,10 @@ class SuiteRunner:
             )
             plan = replace(self._build_test_plan(commit), reporting_modes={})
             directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
-            test_runs = await baselines.run_baseline(
-                test_env, plan, directory, logs or own_logs, on_command_start
+            test_runs = await service_failures.run_on_target(
+                lambda: baselines.run_baseline(
+                    test_env, plan, directory, logs or own_logs, on_command_start
+                )
             )
             self._record_timing(commit, "base", test_runs)
             self._baseline = _summarize_runs(test_runs).suite.commands
@@ -263,11 +266,28 @@ class SuiteRunner:
             passed_alone=result.passed_alone,
         )
 
+    async def require_working_services(self, target: str) -> None:
+        """Raise `environment` if the services do not start on `target`. Raises SetupError."""
+        if target not in self.environments.checked_targets:
+            logs = self.space.get_run_path(self.race_task or self.compute_notes_name(target))
+            await service_failures.require_working_services(
+                self.environments, target, self.directory, logs
+            )
+            self.environments.checked_targets.add(target)
+
     async def _run(self, plan: TestPlan, purpose: str, logs: str = "") -> TestedTree:
         try:
-            test_env = await self._prepare_environment(plan.commit)
+            test_runs = await service_failures.run_on_candidate(
+                lambda: self._run_plan(plan, purpose, logs), self._run_control, self.environments
+            )
         except SetupError as error:
             return _build_setup_failure(error, plan.tests)
+        except ServiceError as error:
+            return _build_untested_tree(SuiteRun(setup_error=error.message), plan.tests, error.log)
+        return _summarize_runs(test_runs)
+
+    async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
+        test_env = await self._prepare_environment(plan.commit)
         directory, own_logs = self._reserve_checkout_and_log_paths(plan.commit, purpose)
         logs = logs or own_logs
         test_runs = [
@@ -275,7 +295,22 @@ class SuiteRunner:
             for test_run in await runner.run_tests(test_env, plan, directory, logs)
         ]
         self._record_timing(plan.commit, purpose, test_runs, partial=bool(plan.only_tests))
-        return _summarize_runs(test_runs)
+        return test_runs
+
+    async def _run_control(self, failure: ServiceError) -> None:
+        """Take the services on the target as far as another tree took them before `failure`."""
+        services = self.environments.base_env.sandbox.policy.services
+        plan = self._build_test_plan(
+            self.environments.target or (services.commit if services else "")
+        )
+        if failure.stage != "run":
+            plan = replace(plan, tests=(":",))
+        try:
+            await self._run_plan(plan, "control")
+        except SetupError as error:
+            raise WaggleError(
+                "environment", f"on the target {error.message}", error.next_step
+            ) from error
 
     async def _prepare_environment(self, commit: str) -> TestEnvironment:
         test_env = await self.environments.prepare(commit)
@@ -362,10 +397,16 @@ def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTr
     if error.is_machine_fault:
         message = f"nothing was tested, because {error.message}"
         raise WaggleError("environment", message, error.next_step) from error
-    ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
-    test_runs = tuple(TestRun(command=command, ended=ended, log=error.log) for command in commands)
     advice = error.blocker.next_step if error.blocker else ""
-    return TestedTree(SuiteRun(setup_error=error.message, setup_advice=advice), test_runs)
+    suite = SuiteRun(setup_error=error.message, setup_advice=advice)
+    return _build_untested_tree(suite, commands, error.log)
+
+
+def _build_untested_tree(suite: SuiteRun, commands: Sequence[str], log: str) -> TestedTree:
+    ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+    return TestedTree(
+        suite, tuple(TestRun(command=name, ended=ended, log=log) for name in commands)
+    )
 
 
 def _summarize_runs(test_runs: Sequence[TestRun]) -> TestedTree:

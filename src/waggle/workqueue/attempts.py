@@ -12,17 +12,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import clients, prompts
-from waggle.agents.attempt import (
-    AttemptRunner,
-    BrokerPool,
-    RaceContext,
-    RaceOptions,
-)
+from waggle.agents.attempt import AttemptRunner
 from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event
 from waggle.agents.feedback import build_revision_prompt_and_work
 from waggle.agents.instructions import build_instructions
 from waggle.agents.resume import build_resume_prompt_and_work
+from waggle.agents.run_context import BrokerPool, RaceContext, RaceOptions
 from waggle.agents.run_planning import build_next_run_plan
 from waggle.agents.sessions import EarlierWork
 from waggle.agents.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission

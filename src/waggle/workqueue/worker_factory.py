@@ -8,16 +8,18 @@ from datetime import time
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.attempt import RaceOptions
 from waggle.agents.client_sandbox import create_login_manager
 from waggle.agents.events import Event
+from waggle.agents.run_context import RaceOptions
 from waggle.agents.run_planning import anchor_command_paths
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache
+from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import (
     describe_partial_enforcement,
     require_enforceable_allow_list,
 )
+from waggle.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.local_time import find_last_time
@@ -103,18 +105,21 @@ class WorkerFactory:
         Raise the same errors as reading and resolving the policy.
         """
         loaded_policy = policy.read_policy(self._repository, target_commit)
-        if loaded_policy == self._loaded_policy:
+        services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
+        running = self.test_env.sandbox.policy.services
+        has_same_files = (services and services.files) == (running and running.files)
+        if loaded_policy == self._loaded_policy and has_same_files:
             return None
         effective_policy = self._resolve_policy(loaded_policy)
         if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
             message = f"{policy.POLICY_FILE} has changed: {changes}"
             self._listen(Event(event="policy", task="", message=message))
-        sandbox = self.test_env.with_allowed_hosts(effective_policy.network).sandbox
-        if self._effective_policy.network is None and (
-            gaps := describe_partial_enforcement(sandbox)
-        ):
-            self._listen(Event(event="warning", task="", message=gaps))
-        return self.build_config(loaded_policy, effective_policy, target_commit)
+        announced = _list_network_warnings(self.test_env.sandbox)
+        config = self.build_config(loaded_policy, effective_policy, target_commit)
+        for warning in _list_network_warnings(self.test_env.sandbox):
+            if warning not in announced:
+                self._listen(Event(event="warning", task="", message=warning))
+        return config
 
     def build_config(
         self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
@@ -126,9 +131,15 @@ class WorkerFactory:
         )
         config = self._resolve_tests(requested, target_commit)
         sandbox = self.test_env.sandbox
-        access = replace(sandbox.policy, ports=config.ports, allowed_hosts=effective_policy.network)
+        access = replace(
+            sandbox.policy,
+            ports=config.ports,
+            allowed_hosts=effective_policy.network,
+            services=policy.load_services(self._repository, effective_policy, target_commit),
+        )
         test_env = replace(self.test_env, sandbox=sandbox.with_policy(access))
         require_enforceable_allow_list(test_env.sandbox)
+        require_usable_services(test_env.sandbox)
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         tests = build_queue_tests(
             self._space,
@@ -194,6 +205,12 @@ class WorkerFactory:
             ),
             listen=self._listen,
         )
+
+
+def _list_network_warnings(sandbox: Sandbox) -> list[str]:
+    return list(
+        filter(None, [describe_partial_enforcement(sandbox), *list_service_warnings(sandbox)])
+    )
 
 
 def _to_microusd(dollars: float | None) -> int | None:

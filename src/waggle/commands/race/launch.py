@@ -13,10 +13,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import orchestration
-from waggle.agents.attempt import RaceOptions
 from waggle.agents.event_log import wrap_with_event_log
 from waggle.agents.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.race import Race
+from waggle.agents.run_context import RaceOptions
 from waggle.agents.submission import Publish
 from waggle.commands import allow_list
 from waggle.commands.context import Context

@@ -14,8 +14,8 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import client_sandbox, clients, prompts, race_status, run_planning
-from waggle.agents.attempt import CHAIN_BYTES_MAX
 from waggle.agents.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.run_context import CHAIN_BYTES_MAX
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt

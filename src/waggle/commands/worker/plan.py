@@ -157,6 +157,7 @@ def plan(
     yes: Annotated[bool, opt("add all tasks without asking")] = False,
     network: sandbox_options.NetworkOpt = (),
     sandbox: SandboxOpt = None,
+    port: sandbox_options.PortOpt = (),
 ) -> Planned:
     """Have an agent propose tasks for a goal.
 
@@ -175,7 +176,7 @@ def plan(
         context.expand_file_argument(goal),
         agent,
         path,
-        sandbox_options.SandboxOptions(choice=sandbox, network=network),
+        sandbox_options.SandboxOptions(choice=sandbox, network=network, ports=port),
     )
     if cached is None:
         write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
