@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from waggle.agents import clients
 from waggle.agents.final_message import COMMIT_MARKER, QUESTION_MARKER
+from waggle.sandbox.services.spec import Services
 
 
 def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
@@ -31,3 +32,14 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         ),
     ]
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
+
+
+def describe_services(command: clients.AgentCommand, services: Services | None) -> str:
+    """Return the text that tells a client about its `services`, each time that it starts."""
+    if command.output_format is None or services is None:
+        return ""
+    return (
+        f"\n\nYou have your own, new instance of each service in .waggle.toml "
+        f"({', '.join(services.declared)}), so do not start another. If one does not work, read "
+        "its output and that of its `init` command in $WAGGLE_SERVICE_LOGS."
+    )

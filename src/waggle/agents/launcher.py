@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from waggle.agents import clients
 from waggle.agents.client_sandbox import wrap_client_command
 from waggle.agents.credentials import LoginManager
+from waggle.agents.instructions import describe_services
 from waggle.agents.reports import REPORT_FILE
 from waggle.log.entry import Agent
 from waggle.sandbox.base import ProgramStart
@@ -47,7 +48,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         directory = ""  # the user was in a directory that git does not track
     launch = clients.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
-        prompt,
+        prompt + describe_services(command, test_env.sandbox.policy.services),
         sandboxed=test_env.sandbox.capabilities.runs_unattended,
         can_nest=test_env.sandbox.supports_nesting,
         tests=tuple(

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 import msgspec
 
 from waggle.commands.context import Context
+from waggle.commands.local_servers import warn_about_local_servers
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
 from waggle.sandbox.base import Sandbox
@@ -101,6 +102,7 @@ def announce_allow_list(context: Context, sandbox: Sandbox) -> None:
     )
     for warning in filter(None, warnings):
         context.emit("warning", warning)
+    warn_about_local_servers(context, sandbox)
 
 
 def save_race_hosts(context: Context, task: Task, added: Sequence[str]) -> None:

@@ -135,7 +135,7 @@ def load_services(context: Context, policy_commit: str | None) -> Services | Non
     project = work_policy.read_service_policy(repository, commit) if commit else None
     if policy_commit is None and project is None:
         project = work_policy.parse_service_policy(allow_list.read_checkout_file(context))
-    return project and work_policy.load_services(repository, project, commit)
+    return work_policy.load_services(repository, project, commit) if project else None
 
 
 def _list_secret_files(context: Context) -> list[str]:

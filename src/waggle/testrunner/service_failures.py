@@ -92,5 +92,5 @@ async def run_on_candidate(
 
 
 def _make_target_error(error: ServiceError) -> WaggleError:
-    message = f"no change can be judged here, because even without one {error.message}"
+    message = f"no change can be judged here, because on the unchanged code {error.message}"
     return WaggleError("environment", message, error.next_step)

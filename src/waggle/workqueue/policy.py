@@ -262,15 +262,20 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
     names = document["services"] if isinstance(document.get("services"), dict) else {}
     tables: list[tuple[tuple[str, ...], type[Struct]]] = [(("try",), TrySettings)]
     for path, kind in [*tables, *((("services", name), Service) for name in names)]:
-        find_error = partial(_find_table_error, path, kind)
-        if problem := find_error(document):
-            line = _find_first_matching_line(text, lambda prefix: find_error(prefix) == problem)  # noqa: B023 - called in this iteration
+        if problem := _find_table_error(path, kind, document):
+            line = _find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
             raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")
     declared = msgspec.convert(names, dict[str, Service])
     if invalid := service_spec.find_invalid_service(declared):
         name, problem = invalid
         line = _find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
         raise _make_policy_error(commit, line, f"services.{sanitize_line(name)}: {problem}")
+
+
+def _has_table_error(
+    path: Sequence[str], kind: type[Struct], problem: str, document: Mapping[str, Any]
+) -> bool:
+    return _find_table_error(path, kind, document) == problem
 
 
 def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping[str, Any]) -> str:

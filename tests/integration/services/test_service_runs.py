@@ -1,0 +1,233 @@
+"""Each program gets its own real PostgreSQL and Redis, and a failure is blamed on its cause."""
+
+from __future__ import annotations
+
+import asyncio
+import glob
+import os
+import shlex
+import socket
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+from tests.support.race.fixtures import workspace
+from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
+
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.git.locate import find_repository
+from waggle.sandbox import backend, landlock
+from waggle.sandbox.policy import SandboxPolicy
+from waggle.sandbox.services import checks, presets
+from waggle.sandbox.services.run import find_free_port
+from waggle.sandbox.services.spec import ServiceError
+from waggle.testrunner import runner
+from waggle.workqueue import policy
+from waggle.workqueue.policy import POLICY_FILE
+from waggle.worktree import commits
+
+__all__ = ["workspace"]
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
+SQL = "psql -Atq -v ON_ERROR_STOP=1 -U shop shop -c"
+DATABASE = f"""
+[services.db]
+kind = "postgres"
+user = "shop"
+init = "{SQL} 'create table item(name text)'"
+env = {{ DB_PORT = "{{port}}" }}
+"""
+CACHE = '[services.cache]\nkind = "redis"\nenv = { CACHE_PORT = "{port}" }\n'
+SERVER = f"{PYTHON} -m http.server -b 127.0.0.1 {{port}}"
+
+
+def build_env(workspace: Workspace, table: str, choice="auto", **access) -> runner.TestEnvironment:
+    repository = find_repository(str(workspace.repo_root), {})
+    project = policy.parse_policy(table.encode()).policy
+    services = policy.load_services(repository, project, "HEAD")
+    sandbox = backend.select_sandbox(
+        repository,
+        str(workspace.worktrees),
+        SandboxPolicy(services=services, **access),
+        workspace.env,
+        choice=choice,
+    )
+    return runner.TestEnvironment(
+        repository=repository, sandbox=sandbox, environ=workspace.env, entropy=os.urandom
+    )
+
+
+async def run_script(env: runner.TestEnvironment, script: str, name="run", limit_s=120.0) -> str:
+    directory = os.path.join(env.sandbox.runs_dir, name)
+    head = commits.resolve_head_commit(env.repository)
+    tree = await runner.check_out_commit(env, directory, head)
+    ended = await runner.run_in_sandbox(env, tree, script, f"{directory}.log", limit_s)
+    output = await asyncio.to_thread(Path(f"{directory}.log").read_text)
+    assert ended.exit == 0, output
+    assert not await asyncio.to_thread(glob.glob, ".services-*", root_dir=tree.tmp)
+    return output
+
+
+@pytest.mark.parametrize("choice", ["bubblewrap", "container", "none"])
+def test_concurrent_runs_have_their_own_data(workspace: Workspace, choice: str) -> None:
+    env = build_env(workspace, DATABASE + CACHE, choice)
+    script = (
+        f"""{SQL} "insert into item values ('b'), ('A'), ('C')" && redis-cli -p $CACHE_PORT incr n"""
+        f""" && {SQL} "select string_agg(name, '' order by name) from item" && echo $DB_PORT"""
+    )
+
+    async def run_both() -> list[str]:
+        return await asyncio.gather(*(run_script(env, script, name) for name in ("one", "two")))
+
+    for count, names, port in map(str.split, asyncio.run(run_both())):
+        assert (count, names) == ("1", "AbC")
+        assert (port == "5432") == (choice != "none")
+    if choice == "none":
+        assert "can change your data" in checks.list_service_warnings(env.sandbox)[0]
+        assert "password authentication failed" in asyncio.run(
+            run_script(env, f"! PGPASSWORD=guess {SQL} 'select 1'")
+        )
+    if choice == "bubblewrap":
+        hosts = ("::1", "/tmp", "/run/postgresql")
+        asyncio.run(run_script(env, " && ".join(f"PGHOST={h} {SQL} 'select 1'" for h in hosts)))
+
+
+@pytest.mark.parametrize(
+    ("settings", "script", "stage", "message"),
+    [
+        ('run = "echo no config; exit 3"', "true", "start", "status 3 before it was ready:\nno config"),
+        ('run = "sleep 600"\ntimeout = 0.2', "true", "start", "not ready after 0.2 s"),
+        (f'run = "{SERVER}"\nready = "false"\ntimeout = 0.5', "true", "start", "not ready after"),
+        (f'run = "{SERVER}"\ninit = "echo conflict; false"', "true", "init", "status 1:\nconflict"),
+        (f'run = "echo $$ >pid; exec {SERVER}"', "kill $(cat pid); sleep 600", "run", "in use"),
+    ],
+)  # fmt: skip
+def test_a_failure_names_its_stage_and_output(
+    workspace: Workspace, settings: str, script: str, stage: str, message: str
+) -> None:
+    env = build_env(workspace, f"[services.api]\nport = 8025\n{settings}")
+    with pytest.raises(ServiceError) as caught:
+        asyncio.run(run_script(env, script))
+    assert (caught.value.stage, caught.value.code) == (stage, "environment")
+    assert message in caught.value.message
+
+
+def test_problems_that_can_be_known_beforehand(workspace: Workspace, monkeypatch) -> None:
+    def find_error(*arguments, **access) -> WaggleError:
+        with pytest.raises(WaggleError) as caught:
+            checks.require_usable_services(build_env(workspace, *arguments, **access).sandbox)
+        return caught.value
+
+    assert find_error(DATABASE, ports=(5432,)).code == "usage"
+    assert 'DB_PORT = "{port}"' in find_error('[services.db]\nkind = "redis"', "none").next_step
+    absent = msgspec.structs.replace(presets.PRESETS["postgres"], programs=("no-such-server",))
+    monkeypatch.setitem(presets.PRESETS, "postgres", absent)
+    assert "apt install postgresql" in find_error(DATABASE).next_step
+
+
+@pytest.mark.parametrize(
+    ("table", "message"),
+    [
+        ('[services.db]\nkind = "postgres"\nprot = 1\nuser = "x"', "line 3: services.db: .*prot"),
+        ('[services.db]\nkind = "redis"\ntests = ["a"]', "line 3: .*tests must come before"),
+        ('[services.a]\nkind = "redis"\n[services.b]\nkind = "redis"', "line 3: .*service a"),
+        ('[services.a]\nkind = "redis"\nrun = "x"', "line 1: .*exactly one"),
+        ('[services.a]\nstart = "x"\nport = 2000', "line 1: .*start and stop"),
+        ('[services.a]\nstart = "x"\nstop = "y"\nport = 2000\nfiles = ["../a"]', "write files"),
+        ('[services.db]\nkind = "postgres"\nuser = "a\\"b"', "line 3: services.db: user"),
+        ('[services."../a"]\nkind = "redis"', "a name has"),
+        ('[try]\nrun = "x"\nport = 80', "line 3: try: port"),
+        ("services = 3", "line 1: services"),
+    ],
+)
+def test_a_bad_table_is_reported_with_its_line(table: str, message: str) -> None:
+    with pytest.raises(WaggleError, match=message) as caught:
+        policy.parse_policy(table.encode())
+    assert caught.value.code == "invalid"
+
+
+def commit_api(workspace: Workspace, init: str, run: str = SERVER) -> None:
+    table = f"[services.api]\nport = 8025\nrun = '''{run}'''\ninit = 'sh init.sh'\n"
+    workspace.commit({POLICY_FILE: table, "init.sh": init})
+
+
+def test_only_the_candidate_that_breaks_init_fails(workspace: Workspace) -> None:
+    commit_api(workspace, "true")
+    script = f"open('calc.py', 'w').write({FIX!r})\nopen('init.sh', 'w').write('echo clash; false')"
+    agents = (
+        "--agent",
+        workspace.write_agent("breaker", script),
+        "--agent",
+        workspace.write_fixer(),
+    )
+    result = workspace.race(*agents, "--test", TEST).result
+    assert result["winner"]["verdict"]["kind"] == "verified"
+    (loser,) = result["rivals"]
+    assert loser["verdict"]["kind"] == "failed"
+    assert "`init` of service api" in loser["verdict"]["reason"]
+
+
+def test_no_agent_starts_if_init_fails_on_the_target_even_without_tests(
+    workspace: Workspace,
+) -> None:
+    commit_api(workspace, "echo clash; false")
+    workspace.git("rm", "-rq", "tests")
+    workspace.commit({})
+    agent = workspace.write_agent("agent", workspace.mark_script("started"))
+    error = workspace.waggle("race", "x", "--agent", agent, "--json").result["error"]
+    assert (error["code"], error["message"][-5:]) == ("environment", "clash")
+    assert workspace.count_marks("started") == 0
+
+
+def test_a_service_that_breaks_later_fails_no_candidate(workspace: Workspace) -> None:
+    broken = workspace.marks / "broken"
+    commit_api(workspace, "true", f"test ! -e {shlex.quote(str(broken))} && exec {SERVER}")
+    script = f"open('calc.py', 'w').write({FIX!r})\n{workspace.mark_script('broken')}"
+    agent = workspace.write_agent("fixer", script)
+    result = workspace.race("--agent", agent, "--test", TEST, status=EXIT_FAILED).result
+    assert "on the unchanged code service api exited" in result["unfinished"][0]
+    assert not workspace.entries("check.record")
+    broken.unlink()
+    resumed = workspace.waggle("race", "--resume", "--json")
+    assert resumed.result["winner"]["verdict"]["kind"] == "verified"
+
+
+def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
+    workspace: Workspace,
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as own:
+        port = own.getsockname()[1]
+        table = (
+            f"[services.api]\nport = {find_free_port()}\nrun = '{SERVER}'\ninit = 'env >/tmp/env'\n"
+        )
+        workspace.write({POLICY_FILE: table})  # a first table applies before it is committed
+        workspace.env |= {"OPENAI_API_KEY": "for-the-model"}
+        script = (
+            f"import os, socket\nassert socket.socket().connect_ex(('127.0.0.1', {port}))\n"
+            "assert os.environ['OPENAI_API_KEY'] not in open('/tmp/env').read()\n"
+            f"open('calc.py', 'w').write({FIX!r})\n"
+        )
+        assert workspace.race("--agent", workspace.write_agent("a", script), "--test", TEST).result[
+            "passed"
+        ]
+    workspace.json("task", "add", "Fix add")
+    refused = workspace.waggle("work", "--agent", workspace.write_fixer(), "--json")
+    assert "the target branch's has not" in refused.result["error"]["message"]
+
+
+@pytest.mark.skipif(not landlock.get_abi_version(), reason="needs Landlock")
+def test_a_candidates_init_cannot_change_its_reviewers_files(workspace: Workspace) -> None:
+    export = f"""{SQL} "copy (select 1) to '$PWD/planted'" """
+    init = f"{SQL} 'create table item(name text)'; touch planted; {export}; true"
+    table = f'tests = ["true"]\n{DATABASE.partition("init")[0]}init = "sh init.sh"\n'
+    workspace.commit({POLICY_FILE: table, "init.sh": init, ".gitignore": "planted\n"})
+    query = f"{SQL} 'table item'"
+    review = (
+        f"import os\nassert not os.system({query!r})\n"
+        "assert not os.path.exists('planted')\nprint('Looks right.\\nAPPROVE')\n"
+    )
+    workspace.json("init")
+    workspace.json("task", "add", "Fix add")
+    agents = ("--agent", workspace.write_fixer(), "--reviewer", workspace.write_agent("r", review))
+    worked = workspace.waggle("work", *agents, "--max-tasks", "1")
+    assert [vote["reason"] for vote in workspace.entries("vote.cast")] == ["Looks right."], worked
