@@ -11,6 +11,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from waggle.sandbox.services.spec import USUAL_PORTS
 from waggle.testrunner.ci_workflows import (
     ITEMS_MAX,
     CiJob,
@@ -52,7 +53,10 @@ class Container(Struct, frozen=True, kw_only=True):
 
     def is_replaced(self, provided: Collection[str | int]) -> bool:
         """Return whether `provided`, the services' kinds, names and ports, includes this one."""
-        return (self.kind or self.name) in provided or self.port in provided
+        is_other_server = not self.kind and self.port in USUAL_PORTS.values()
+        return (self.kind or self.name) in provided or (
+            self.port in provided and not is_other_server
+        )
 
 
 def read_compose_containers(project: Project, variables: Mapping[str, str]) -> Iterator[Container]:
@@ -109,7 +113,7 @@ def _parse_container(
     return Container(
         file=file,
         name=name,
-        image=image,
+        image=name if "://" in image else image,  # a variable may hold a URL with a password
         kind=kind,
         extension=extension,
         port=int(published[1]) if published and 0 < int(published[1]) < 1 << 16 else usual_port,

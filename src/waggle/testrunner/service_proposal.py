@@ -65,13 +65,13 @@ class ServiceFinder:
         """The variables that the application is given."""
         self._defaults = dict(chain.from_iterable(map(servers.find_read_variables, sources)))
         """The variables that its settings read, with their defaults."""
-        self._hints = (
+        self._database = servers.identify_database(
             " ".join(
                 value for name, value in self._dotenv.items() if name.startswith(("DB", "DATABASE"))
             ),
             " ".join(item.kind or item.image for item in self.containers),
         )
-        """The texts that may tell which database a variable such as DB_PORT means."""
+        """The server that a variable such as DB_PORT means."""
 
     def list_presets(self, kind: str) -> Iterator[Table]:
         """Yield the table that replaces each server of `kind`. CI's count if Compose has none."""
@@ -105,14 +105,14 @@ class ServiceFinder:
     def _find_addresses(self, variables: Mapping[str, str]) -> list[Address]:
         """Return the servers in `variables`, except those on the internet."""
         text = "\n".join(f"{name}={value}" for name, value in variables.items())
-        found = servers.find_addresses(text, *self._hints)
+        found = servers.find_addresses(text, self._database)
         return [item for item in found if item.port or "." not in item.host]
 
     def _list_env(
         self, container: Container, peers: Sequence[Container], user: str, databases: list[str]
     ) -> Iterator[tuple[str, str]]:
         """Yield the `env` settings that point the application at the preset for `container`."""
-        is_main = servers.identify_database(*self._hints) == container.kind
+        is_main = self._database == container.kind
         for name, default in sorted((self._defaults | self._variables).items()):
             # Only a URL's default matters: a default name may depend on the environment.
             value = self._variables.get(name, default if "://" in default else "")

@@ -239,3 +239,9 @@ def test_any_value_gives_valid_tables(value: object, tmp_path: Path) -> None:
     assert "no services are proposed" not in notes
     assert all(line.isprintable() for line in notes.split("\n"))
     assert settings.services or len(str(value)) > 1000  # YAML limits the length of a key
+
+
+def test_other_server_is_named_without_secrets_even_on_a_presets_port(tmp_path: Path) -> None:
+    compose = "services: {mongo: {image: mongo, ports: ['5432:27017']}, odd: {image: $LINK}}"
+    files = {"compose.dev.yaml": compose, ".env": f"LINK=https://a:{HIDDEN}@example.org"}
+    assert "mongo (compose.dev.yaml), odd" in propose(tmp_path, DATABASE | files)[1]

@@ -13,7 +13,7 @@ from waggle.secretscan.local_values import is_secret_name
 
 TEXT_CHARS_MAX = 64 * 1024
 VALUE_CHARS_MAX = 300
-"""Maximum length of a variable's value, and of what expansion adds to a text."""
+"""Maximum length of a variable's value."""
 DATABASE_KIND = "postgres"
 """The preset that has a user and databases."""
 DEFAULT_USER = "postgres"
@@ -93,17 +93,18 @@ def expand_variables(text: str, variables: Mapping[str, str]) -> str:
         value = variables.get(name) or match[2] or ""
         return "" if is_secret_name(name) else value[:VALUE_CHARS_MAX]
 
-    once = _EXPANSION.sub(expand, text)[: len(text) + VALUE_CHARS_MAX]
-    return _EXPANSION.sub(expand, once)  # a value or a default may name another variable
+    limit = 2 * len(text) + VALUE_CHARS_MAX
+    # Twice, because a value or a default may name another variable.
+    return _EXPANSION.sub(expand, _EXPANSION.sub(expand, text)[:limit])[:limit]
 
 
-def find_addresses(text: str, *hints: str) -> Iterator[Address]:
+def find_addresses(text: str, likely_database: str = "") -> Iterator[Address]:
     """Yield the servers in settings of any format: URLs, HOST and PORT pairs, and host:port.
 
-    If `text` does not say which database a name such as DB_PORT means, `hints` may.
+    If `text` does not say which database a name such as DB_PORT means, `likely_database` does.
     """
     text = re.sub(r"(?m)(?:^[ \t]*+(?:#|;|//)|[ \t]#).*", "", text[:TEXT_CHARS_MAX])
-    database = identify_database(text, *hints)
+    database = identify_database(text) or likely_database
     for url in _URL.finditer(text):
         yield _make_address(_identify_server(url["scheme"]) or "other", url.groupdict(""))
     text = _URL.sub("", text)
