@@ -14,8 +14,8 @@ EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
     "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
-    "report_ignored", "set_up", "started", "stopped", "synced", "target", "tested", "testing",
-    "tests", "took_over", "trouble", "unfinished", "unfit", "waiting", "warning",
+    "report_ignored", "serving", "set_up", "started", "stopped", "synced", "target", "tested",
+    "testing", "tests", "took_over", "trouble", "unfinished", "unfit", "waiting", "warning",
 ]  # fmt: skip
 
 
@@ -45,6 +45,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The whole question, if the run ended because its agent asked one."""
     log: str | None = None
     """The path of the full output on this device."""
+    url: str | None = None
+    """Where `waggle try` serves the candidate."""
 
 
 _STATUS_LABELS = {

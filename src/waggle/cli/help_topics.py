@@ -45,7 +45,7 @@ TOPICS = {
         "candidate, which waggle tests and ranks. Your working tree changes only when you apply "
         "one.",
         ("race", "stop", "status", "web", "choose", "show", "diff", "transcript", "question",
-         "check", "vote", "remark", "combine", "ruling", "apply"),
+         "check", "try", "vote", "remark", "combine", "ruling", "apply"),
     ),
     "queue": Topic(
         "Task queue",

@@ -30,6 +30,7 @@ OPERATIONS = {
     "publish": "commands.results.publish:publish",
     "vote": "commands.results.vote:vote",
     "check": "commands.results.check:check",
+    "try": "commands.results.try_candidates:try_",
     "checkpoint": "commands.results.publish:checkpoint",
     "choose": "commands.results.choose:choose",
     "question": "commands.results.question:question",

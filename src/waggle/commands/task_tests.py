@@ -30,6 +30,20 @@ class _RaceOptions(TestOptions, frozen=True, kw_only=True):
     exam_files: str | None = None
 
 
+def load_task_options(context: Context, task: Task) -> tuple[TestOptions, str | None]:
+    """Return the options of the task's race or of the queue, and the commit with its settings.
+
+    That is None for the user's last commit.
+    """
+    race = read_cache_file(context.space.get_run_path(task.id, RACE_REQUEST_FILE), _RaceOptions)
+    if race is None and any(
+        run.task == task.id for run in list_worker_runs(context.space.refresh_view())
+    ):
+        return load_queue_settings(context)
+    setup = task.body.setup if context.is_task_from_this_device(task) else None
+    return replace(race or TestOptions(), setup=setup), None
+
+
 def build_task_suite(
     context: Context,
     task: Task,
@@ -46,15 +60,7 @@ def build_task_suite(
     `tests`, there are no commands if the task has its own and comes from another device.
     """
     body, is_local = task.body, context.is_task_from_this_device(task)
-    race = read_cache_file(context.space.get_run_path(task.id, RACE_REQUEST_FILE), _RaceOptions)
-    saved: TestOptions
-    if race is None and any(
-        run.task == task.id for run in list_worker_runs(context.space.refresh_view())
-    ):
-        saved, policy_commit = load_queue_settings(context)
-    else:
-        saved = replace(race or TestOptions(), setup=body.setup if is_local else None)
-        policy_commit = None
+    saved, policy_commit = load_task_options(context, task)
     options = replace(
         reuse_saved_options(context, saved),
         tests=tuple(tests or dict.fromkeys((*saved.tests, *(body.tests if is_local else ())))),
@@ -66,7 +72,8 @@ def build_task_suite(
     settings = config.settings
     if body.tests and not is_local and not tests:  # Other commands are no substitute for its own.
         settings = replace(settings, commands=())
-    hidden = (os.path.realpath(race.exam_files),) if race and race.exam_files else ()
+    hidden_dir = saved.exam_files if isinstance(saved, _RaceOptions) else None
+    hidden = (os.path.realpath(hidden_dir),) if hidden_dir else ()
     environments = EnvironmentCache(
         build_environment(context, config, task=task.id, hidden=hidden),
         settings.setup,

@@ -15,6 +15,7 @@ import sys
 import tempfile
 import threading
 import weakref
+from collections.abc import Iterator
 from typing import IO
 
 from waggle.utils.process import watch_exit
@@ -31,6 +32,15 @@ class ScratchDir:
         self._remover: tuple[str, IO[bytes]] | None = None
         """The directory, and the pipe to its remover."""
         self._lock = threading.Lock()
+
+    @contextlib.contextmanager
+    def use_temporarily(self) -> Iterator[str]:
+        """Yield this directory and remove it afterwards, even if this process is killed."""
+        directory = self._open()[0]
+        try:
+            yield directory
+        finally:
+            remove_run_dir(directory)
 
     def take(self, path: str) -> str:
         """Move `path` into this directory and return its new path. Raise OSError."""

@@ -10,6 +10,7 @@ service_proposal     proposes `[services]` and `[try]`
 environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
 settings             the commands, limits and excuses that decide how a tree is tested
+application          runs a candidate's application for `waggle try`
 runner               runs test commands in a sandboxed checkout
 service_failures     tells a failing service from a tree that breaks it
 shared_ports         keeps test runs without a private network from colliding on ports

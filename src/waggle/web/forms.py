@@ -34,10 +34,12 @@ FORM_COMMANDS = frozenset(
         "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
         "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
         "question", "reject", "release", "remark", "resume", "stop", "task add", "task edit",
-        "task release", "task remove",
+        "task release", "task remove", "try",
     }
 )  # fmt: skip
 """The commands that the web UI has forms for."""
+STOP_TRIAL_FORM = "try/stop"
+"""The form that does for a running `try` what Ctrl-C does in a terminal."""
 RESPONSE_WAIT_S = 1.5
 HISTORY_MAX = 100
 """How many actions are remembered, so that a form that is submitted twice runs once."""
@@ -60,6 +62,10 @@ class Action(Struct, kw_only=True):
     status: str = "running"
     """One of `running`, `done` and `failed`."""
     ended: threading.Event = msgspec.field(default_factory=threading.Event)
+    events: Mapping[str | None, Event] = {}
+    """For `try`: its warnings, and the latest event of each candidate."""
+    stop: Callable[[], object] = lambda: None
+    """Asks the command to stop."""
 
 
 class ActionRunner:
@@ -84,6 +90,11 @@ class ActionRunner:
         with self._lock:
             return [action for action in self._actions.values() if action.status == "running"]
 
+    def compute_trials_version(self) -> str:
+        """Return a value that changes whenever a page would show the runs of `try` differently."""
+        trials = [(item.key, item.events) for item in self.running if item.name == "try"]
+        return str(hash(repr(trials)))
+
     def list_running_and_recent(self, recent_key: str) -> list[Action]:
         """Return copies of the running actions and of the action whose key is `recent_key`."""
         with self._lock:
@@ -98,6 +109,10 @@ class ActionRunner:
 
         Raises `usage` if the web UI has no form for `name`.
         """
+        if name == STOP_TRIAL_FORM and (trial := self._actions.get(fields.get("action", [""])[0])):
+            trial.stop()
+            trial.ended.wait(RESPONSE_WAIT_S)
+            return trial
         if name not in FORM_COMMANDS:
             raise WaggleError("usage", f"the web UI has no form for {name!r}", "Nothing was done.")
         operation, key = load_command(name), (fields.get("key") or [""])[0]
@@ -131,6 +146,8 @@ class ActionRunner:
 
         def record_progress(event: Event) -> None:
             action.progress = " ".join(filter(None, (event.agent, event.message or event.event)))
+            if name == "try":  # a new mapping, because another thread may be rendering the old one
+                action.events = {**action.events, event.candidate or event.message: event}
 
         def run_action(stopped: Future[None]) -> None:
             try:
@@ -149,7 +166,7 @@ class ActionRunner:
             finally:
                 action.ended.set()
 
-        self._threads.start_job(run_action)
+        action.stop = self._threads.start_job(run_action)[1].cancel
         return action
 
     def _create_passphrase_prompt(self, context: Context, passphrase: str) -> Callable[[str], str]:
@@ -190,7 +207,7 @@ class ActionRunner:
 
 _RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
 """Form fields that are not command arguments."""
-_CANDIDATE_PARAMETERS = ("result", "results", "candidate")
+_CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
 
 

@@ -32,6 +32,7 @@ def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.wrong) + len(attention.waits),
+            "trials": site.actions.compute_trials_version(),
             "actions": {
                 action.key: (system.now_ms() - action.started_ms) // 1000 for action in running
             },

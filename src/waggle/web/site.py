@@ -18,13 +18,16 @@ from waggle.api.space import Space
 from waggle.commands import verdict_text
 from waggle.commands.context import Context
 from waggle.commands.forge_links import list_state_labels, read_forge_links
+from waggle.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.commands.status.attention import (
     Need,
     Needs,
     collect_attention_items,
     list_effects_in_doubt,
 )
+from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
+from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.utils.text import escape_invisible, format_test_name, shorten_id
 from waggle.web.forms import Action, ActionRunner
 from waggle.workqueue import status_cache
@@ -101,6 +104,8 @@ class Site:
             verdict_evidence=verdict_text.format_evidence,
             verdict_counts=verdict_text.format_counts,
             pull_request_labels=list_state_labels,
+            describe_denied_hosts=describe_denied_hosts,
+            browser_warning=BROWSER_WARNING,
         )
 
     def close(self) -> None:
@@ -173,12 +178,21 @@ class Site:
             "nav": view.nav,
             "needed": len(attention.wrong) + len(attention.waits),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
-            "actions": actions,
+            "actions": [action for action in actions if action.name != "try"],
+            "trials": [action for action in actions if action.name == "try"],
+            "can_try": lambda: _has_try_table(context),
             "live": view.live,
             "forge_links": read_forge_links(context.space),
             **view.values,
         }
         return self._templates.get_template(view.template).render(values)
+
+
+def _has_try_table(context: Context) -> bool:
+    try:
+        return find_try_settings(context) is not None
+    except WaggleError:  # an invalid file must not keep the user from reviewing
+        return False
 
 
 def count_accepted_entries(heads: Mapping[str, Head]) -> int:

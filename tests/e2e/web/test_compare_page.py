@@ -96,7 +96,7 @@ def test_denied_hosts_are_shown(web_project: WebProject) -> None:
     ran = web_project.race("--agent", agent, "--test", "true", "--network", "defaults")
     web_project.start_web_ui()
     html = web_project.get(f"task/{ran.result['task']}").text
-    assert "denied asker access to <code>denied.test</code>" in html
+    assert "asker: the network allow-list denied denied.test" in html
 
 
 def test_blind_mode_hides_names_until_the_decision(web_project: WebProject, task: str) -> None:

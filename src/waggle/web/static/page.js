@@ -62,6 +62,16 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
 });
 
+// Replace only the list of running applications, so that nothing that the user has typed is lost.
+let trialsVersion = null;
+async function refreshTrials(version) {
+  if (version === trialsVersion || !document.querySelector(".trial.running")) return;
+  trialsVersion = version;
+  const response = await fetch(location.href).catch(() => null);
+  const fresh = new DOMParser().parseFromString(await response?.text(), "text/html").getElementById("trials");
+  if (fresh && version === trialsVersion) document.getElementById("trials").replaceWith(fresh);
+}
+
 // Only a visible page subscribes, because a browser allows just six connections for each host.
 const live = document.getElementById("live");
 let source = null;
@@ -83,6 +93,7 @@ function applyUpdate(update) {
     else if (action.dataset.action === submitted && !edited) location.reload();
     else action.querySelector("a").textContent = "Finished: show the result";
   }
+  refreshTrials(update.trials);
   const { mark, needed } = document.body.dataset;
   document.getElementById("news").hidden = `${update.mark} ${update.needed}` === `${mark} ${needed}`;
   document.dispatchEvent(new CustomEvent("numbers", { detail: update }));
