@@ -81,6 +81,7 @@ from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, 
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked, QuestionShape, SideShape
 from waggle.commands.results.review_diff import ReviewDiff
+from waggle.commands.results.try_candidates import Tried
 from waggle.commands.results.vote import Voted
 from waggle.commands.shared_files.share import (
     FileNews,
@@ -364,6 +365,7 @@ __all__ = [
     "Transcript",
     "TreeCheck",
     "TreeClaim",
+    "Tried",
     "Trouble",
     "Trust",
     "Value",

@@ -55,6 +55,7 @@ from waggle.commands.results.choose import Ruled, Shown
 from waggle.commands.results.output import Choice
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked
+from waggle.commands.results.try_candidates import Tried
 from waggle.commands.results.vote import Voted
 from waggle.commands.shared_files.share import RestoredFile, SaveList, SharedItems, SharedList
 from waggle.commands.status.prime import Prime
@@ -518,6 +519,7 @@ class MethodGroup:
         yes: bool = ...,
         network: str | Sequence[str] = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
+        port: int | Sequence[int] = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
@@ -578,6 +580,14 @@ class MethodGroup:
         key: str | None = ...,
     ) -> Checked:
         """Test a candidate and record the result. The tests run in a clean worktree. Checking your own candidate does not affect its rank."""
+    def try_(
+        self,
+        candidates: CandidateLike | Sequence[CandidateLike],
+        *,
+        by: str | Agent | None = ...,
+        key: str | None = ...,
+    ) -> Tried:
+        """Run candidates' applications and print their links. Each candidate runs the command in [try] of .waggle.toml in the sandbox, with its own services, until you press Ctrl-C. If one fails, the others keep running and the exit status is 10."""
     def checkpoint(
         self,
         task: TaskLike | None = ...,
