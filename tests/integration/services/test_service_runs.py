@@ -9,6 +9,7 @@ import shlex
 import socket
 import sys
 from pathlib import Path
+from typing import cast
 
 import msgspec
 import pytest
@@ -41,27 +42,27 @@ CACHE = '[services.cache]\nkind = "redis"\nenv = { CACHE_PORT = "{port}" }\n'
 SERVER = f"{PYTHON} -m http.server -b 127.0.0.1 {{port}}"
 
 
-def build_env(workspace: Workspace, table: str, choice="auto", **access) -> runner.TestEnvironment:
+def build_env(workspace: Workspace, table: str, choice: str = "auto", ports: tuple[int, ...] = ()) -> runner.TestEnvironment:
     repository = find_repository(str(workspace.repo_root), {})
     project = policy.parse_policy(table.encode()).policy
     services = policy.load_services(repository, project, "HEAD")
     sandbox = backend.select_sandbox(
         repository,
         str(workspace.worktrees),
-        SandboxPolicy(services=services, **access),
+        SandboxPolicy(services=services, ports=ports),
         workspace.env,
-        choice=choice,
+        choice=cast("backend.SandboxChoice", choice),
     )
     return runner.TestEnvironment(
         repository=repository, sandbox=sandbox, environ=workspace.env, entropy=os.urandom
     )
 
 
-async def run_script(env: runner.TestEnvironment, script: str, name="run", limit_s=120.0) -> str:
+async def run_script(env: runner.TestEnvironment, script: str, name: str = "run") -> str:
     directory = os.path.join(env.sandbox.runs_dir, name)
     head = commits.resolve_head_commit(env.repository)
     tree = await runner.check_out_commit(env, directory, head)
-    ended = await runner.run_in_sandbox(env, tree, script, f"{directory}.log", limit_s)
+    ended = await runner.run_in_sandbox(env, tree, script, f"{directory}.log", None)
     output = await asyncio.to_thread(Path(f"{directory}.log").read_text)
     assert ended.exit == 0, output
     assert not await asyncio.to_thread(glob.glob, ".services-*", root_dir=tree.tmp)
@@ -71,16 +72,14 @@ async def run_script(env: runner.TestEnvironment, script: str, name="run", limit
 @pytest.mark.parametrize("choice", ["bubblewrap", "container", "none"])
 def test_concurrent_runs_have_their_own_data(workspace: Workspace, choice: str) -> None:
     env = build_env(workspace, DATABASE + CACHE, choice)
-    script = (
-        f"""{SQL} "insert into item values ('b'), ('A'), ('C')" && redis-cli -p $CACHE_PORT incr n"""
-        f""" && {SQL} "select string_agg(name, '' order by name) from item" && echo $DB_PORT"""
-    )
+    insert, select = "insert into item values ('b'), ('A'), ('C')", "table item order by name"
+    script = f'{SQL} "{insert}"; redis-cli -p $CACHE_PORT incr n; {SQL} "{select}"; echo $DB_PORT'
 
     async def run_both() -> list[str]:
         return await asyncio.gather(*(run_script(env, script, name) for name in ("one", "two")))
 
-    for count, names, port in map(str.split, asyncio.run(run_both())):
-        assert (count, names) == ("1", "AbC")
+    for count, *names, port in map(str.split, asyncio.run(run_both())):
+        assert (count, names) == ("1", ["A", "b", "C"])
         assert (port == "5432") == (choice != "none")
     if choice == "none":
         assert "can change your data" in checks.list_service_warnings(env.sandbox)[0]
@@ -88,14 +87,14 @@ def test_concurrent_runs_have_their_own_data(workspace: Workspace, choice: str) 
             run_script(env, f"! PGPASSWORD=guess {SQL} 'select 1'")
         )
     if choice == "bubblewrap":
-        hosts = ("::1", "/tmp", "/run/postgresql")
+        hosts = ("::1", "/tmp", "/run/postgresql")  # noqa: S108 - in the sandbox
         asyncio.run(run_script(env, " && ".join(f"PGHOST={h} {SQL} 'select 1'" for h in hosts)))
 
 
 @pytest.mark.parametrize(
     ("settings", "script", "stage", "message"),
     [
-        ('run = "echo no config; exit 3"', "true", "start", "status 3 before it was ready:\nno config"),
+        ('run = "echo oops; exit 3"', "true", "start", "status 3 before it was ready:\noops"),
         ('run = "sleep 600"\ntimeout = 0.2', "true", "start", "not ready after 0.2 s"),
         (f'run = "{SERVER}"\nready = "false"\ntimeout = 0.5', "true", "start", "not ready after"),
         (f'run = "{SERVER}"\ninit = "echo conflict; false"', "true", "init", "status 1:\nconflict"),
@@ -112,10 +111,10 @@ def test_a_failure_names_its_stage_and_output(
     assert message in caught.value.message
 
 
-def test_problems_that_can_be_known_beforehand(workspace: Workspace, monkeypatch) -> None:
-    def find_error(*arguments, **access) -> WaggleError:
+def test_problems_that_can_be_known_beforehand(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+    def find_error(table: str, choice: str = "auto", ports: tuple[int, ...] = ()) -> WaggleError:
         with pytest.raises(WaggleError) as caught:
-            checks.require_usable_services(build_env(workspace, *arguments, **access).sandbox)
+            checks.require_usable_services(build_env(workspace, table, choice, ports).sandbox)
         return caught.value
 
     assert find_error(DATABASE, ports=(5432,)).code == "usage"

@@ -162,6 +162,9 @@ def _ensure_empty_cluster(program: str, instance: Instance) -> str:
                 break
         _raise_for_problem(instance.name, problem)
         _run_sql(program, instance.name, new_cluster, statements)
+        # PostgreSQL rebuilds these maps on demand, and they are a quarter of the files to copy.
+        for path in glob.glob("base/*/*_[fv]*m", root_dir=new_cluster):
+            os.remove(os.path.join(new_cluster, path))
         fsync_paths(
             os.path.join(top, name) for top, _, names in os.walk(new_cluster) for name in names
         )
