@@ -37,8 +37,8 @@ from waggle.sandbox import process
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services.run import ServiceRun
-from waggle.sandbox.services.spec import ServiceError
 from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd

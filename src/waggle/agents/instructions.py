@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from waggle.agents import clients
 from waggle.agents.final_message import COMMIT_MARKER, QUESTION_MARKER
-from waggle.sandbox.services.spec import Services
+from waggle.sandbox.service_spec import Services
 
 
 def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:

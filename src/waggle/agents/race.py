@@ -26,7 +26,7 @@ from waggle.agents.submission import Publish
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
-from waggle.sandbox.services.spec import ServiceError
+from waggle.sandbox.service_spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, read_allowed_and_denied_globs

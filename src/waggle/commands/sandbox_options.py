@@ -16,7 +16,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox import backend
 from waggle.sandbox.backend import SandboxChoice
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.sandbox.services.spec import Services
+from waggle.sandbox.service_spec import Services
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.store import invitation_secret, operator_key
 from waggle.testrunner.runner import TestEnvironment

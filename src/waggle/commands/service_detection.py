@@ -9,7 +9,7 @@ from waggle.commands.context import Context
 from waggle.commands.proposed_tests import ProposedServices
 from waggle.commands.test_detection import LISTED_MAX, list_service_keys, read_committed_policy
 from waggle.errors import WaggleError
-from waggle.sandbox.services.spec import USUAL_PORTS
+from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.detect import adapt_to_setup
 from waggle.testrunner.ecosystems.applications import Command
 from waggle.testrunner.ecosystems.project_files import Project

@@ -20,6 +20,7 @@ scrubbing      overwrites the credentials that a setup command left behind
 withheld       what a sandbox withholds, and which of it may explain a failure
 landlock       a launcher that applies Landlock restrictions
 network/       the network allow-list and its proxy
+service_spec   the `[services]` and `[try]` tables, and the error that a service raises
 services/      the databases and other servers that every program gets for itself
 ports          forwards selected ports into a sandbox without network access
 fallback       runs programs in copies if no sandbox is available

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.sandbox.services.spec import Services
+from waggle.sandbox.service_spec import Services
 
 
 class ProxyEndpoint(Struct, frozen=True, kw_only=True):

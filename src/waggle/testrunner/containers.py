@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from waggle.sandbox.services.spec import USUAL_PORTS
+from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.ci_workflows import (
     ITEMS_MAX,
     CiJob,

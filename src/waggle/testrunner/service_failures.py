@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from waggle.errors import WaggleError
+from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services.run import ServiceRun
-from waggle.sandbox.services.spec import ServiceError
 from waggle.testrunner import runner
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.worktree.run_dirs import remove_run_dir

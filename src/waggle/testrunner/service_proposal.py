@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import TypeAlias
 
-from waggle.sandbox.services.spec import USUAL_PORTS
+from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.secretscan.local_values import parse_env_file
 from waggle.testrunner import ci_workflows
 from waggle.testrunner.containers import Container, list_job_containers, read_compose_containers

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.sandbox.process import ProcessEnd, kill_orphans
-from waggle.sandbox.services.spec import ServiceError
+from waggle.sandbox.service_spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import baselines, checkout, flaky, known_flaky, runner, service_failures

@@ -19,9 +19,9 @@ from msgspec import Meta, Struct
 from waggle.agents import acp, clients
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.sandbox import service_spec
 from waggle.sandbox.network import hosts
-from waggle.sandbox.services import spec as service_spec
-from waggle.sandbox.services.spec import SERVICES_MAX, Service, Services, TrySettings
+from waggle.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
 from waggle.state.task_entries import Line
 from waggle.utils.files import decode_text
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths

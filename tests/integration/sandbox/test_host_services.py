@@ -20,8 +20,8 @@ from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.sandbox.backend import select_sandbox
 from waggle.sandbox.policy import SandboxPolicy
+from waggle.sandbox.service_spec import Service, ServiceError, Services
 from waggle.sandbox.services import host
-from waggle.sandbox.services.spec import Service, ServiceError, Services
 
 __all__ = ["workspace"]
 OWNER = """\

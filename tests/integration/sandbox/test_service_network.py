@@ -21,7 +21,7 @@ from waggle.sandbox.base import SCRIPT_PYTHON, ProgramStart, Sandbox
 from waggle.sandbox.network import confinement
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.policy import SandboxPolicy, SupervisorEndpoint
-from waggle.sandbox.services.spec import Service, Services
+from waggle.sandbox.service_spec import Service, Services
 from waggle.testrunner import shared_ports
 from waggle.utils.process import INTERRUPT_FIRST_ENV
 

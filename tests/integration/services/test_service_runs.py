@@ -20,9 +20,9 @@ from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend, landlock
 from waggle.sandbox.policy import SandboxPolicy
+from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services import checks, presets
 from waggle.sandbox.services.run import find_free_port
-from waggle.sandbox.services.spec import ServiceError
 from waggle.testrunner import runner
 from waggle.workqueue import policy
 from waggle.workqueue.policy import POLICY_FILE
@@ -42,7 +42,9 @@ CACHE = '[services.cache]\nkind = "redis"\nenv = { CACHE_PORT = "{port}" }\n'
 SERVER = f"{PYTHON} -m http.server -b 127.0.0.1 {{port}}"
 
 
-def build_env(workspace: Workspace, table: str, choice: str = "auto", ports: tuple[int, ...] = ()) -> runner.TestEnvironment:
+def build_env(
+    workspace: Workspace, table: str, choice: str = "auto", ports: tuple[int, ...] = ()
+) -> runner.TestEnvironment:
     repository = find_repository(str(workspace.repo_root), {})
     project = policy.parse_policy(table.encode()).policy
     services = policy.load_services(repository, project, "HEAD")
@@ -111,7 +113,9 @@ def test_a_failure_names_its_stage_and_output(
     assert message in caught.value.message
 
 
-def test_problems_that_can_be_known_beforehand(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_problems_that_can_be_known_beforehand(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def find_error(table: str, choice: str = "auto", ports: tuple[int, ...] = ()) -> WaggleError:
         with pytest.raises(WaggleError) as caught:
             checks.require_usable_services(build_env(workspace, table, choice, ports).sandbox)

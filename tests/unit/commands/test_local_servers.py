@@ -17,7 +17,7 @@ from waggle.commands.context import Context
 from waggle.commands.local_servers import warn_about_local_servers
 from waggle.sandbox.bubblewrap import BubblewrapSandbox
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.sandbox.services.spec import Service, Services
+from waggle.sandbox.service_spec import Service, Services
 from waggle.system import create_runtime
 from waggle.testrunner.ecosystems.servers import find_addresses
 from waggle.workqueue.policy import parse_policy

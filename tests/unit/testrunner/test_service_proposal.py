@@ -12,7 +12,7 @@ from tests.support.testrunner.sample_projects import write_project
 from waggle.commands.context import Context
 from waggle.commands.service_detection import propose_services
 from waggle.commands.test_detection import propose_test_settings
-from waggle.sandbox.services.spec import Service, TrySettings
+from waggle.sandbox.service_spec import Service, TrySettings
 from waggle.system import create_runtime
 from waggle.workqueue.policy import WorkPolicy, parse_policy
 

@@ -11,8 +11,8 @@ from waggle.commands.operation import operation, opt
 from waggle.commands.sandbox_options import load_services
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
+from waggle.sandbox.service_spec import Services
 from waggle.sandbox.services import host
-from waggle.sandbox.services.spec import Services
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, sanitize_line
 from waggle.workqueue.target import find_commit

@@ -24,7 +24,7 @@ from waggle.ranking.ballot import Standing
 from waggle.ranking.candidates import get_task_id
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.scratch_dir import ScratchDir
-from waggle.sandbox.services.spec import TrySettings
+from waggle.sandbox.service_spec import TrySettings
 from waggle.testrunner import application
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.utils.model import Model

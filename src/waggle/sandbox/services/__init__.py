@@ -1,6 +1,5 @@
 """Services, such as a database, of which every sandboxed program gets its own instances.
 
-spec           the `[services]` and `[try]` tables, and the error that a service raises
 checks         what can be known about the services before anything starts
 run            one program's services: prepares them outside the sandbox, and cleans up
 supervisor     a script that starts them in the sandbox, then `init`, then the program

@@ -7,8 +7,8 @@ import os
 from waggle.errors import WaggleError
 from waggle.sandbox import landlock
 from waggle.sandbox.base import Sandbox
+from waggle.sandbox.service_spec import Service
 from waggle.sandbox.services import host, presets
-from waggle.sandbox.services.spec import Service
 
 _SOCKET_DIRS = ("/run/postgresql", "/tmp")  # noqa: S108
 

@@ -30,8 +30,8 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox import variables
+from waggle.sandbox.service_spec import Service, ServiceError, Services
 from waggle.sandbox.services import compose_rules, keeper
-from waggle.sandbox.services.spec import Service, ServiceError, Services
 from waggle.utils.files import (
     fsync_paths,
     read_cache_file,

@@ -17,8 +17,8 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.sandbox.base import SCRIPT_PYTHON
 from waggle.sandbox.cloning import copy_path
+from waggle.sandbox.service_spec import Service, ServiceError
 from waggle.sandbox.services import unprivileged
-from waggle.sandbox.services.spec import Service, ServiceError
 from waggle.utils.files import fsync_paths, translate_write_errors
 from waggle.utils.process import run_process
 

@@ -19,9 +19,9 @@ from waggle.sandbox import landlock
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.host_tools import is_within
 from waggle.sandbox.policy import SupervisorEndpoint
+from waggle.sandbox.service_spec import Service, ServiceError, Stage
 from waggle.sandbox.services import checks, host, presets
 from waggle.sandbox.services.presets import Instance, Server
-from waggle.sandbox.services.spec import Service, ServiceError, Stage
 from waggle.utils.files import translate_write_errors, write_private_file
 from waggle.utils.parsing import decode_json
 from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV

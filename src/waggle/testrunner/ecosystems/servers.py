@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
-from waggle.sandbox.services.spec import USUAL_PORTS
+from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.secretscan.local_values import is_secret_name
 
 TEXT_CHARS_MAX = 64 * 1024
