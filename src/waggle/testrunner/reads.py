@@ -28,6 +28,7 @@ _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
 _FILE_CHECK = re.compile(
     r"[\s!({}]*(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
 )
+_SERVICE_QUERY = re.compile(r"[\s!({]*(?:psql|mysql|redis-cli)\s")
 
 
 class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -66,6 +67,12 @@ def claims_to_run_code(command: str) -> bool:
     """Return whether `command` is more than a static check, or a shell test such as `test -f x`."""
     is_file_check = all(map(_FILE_CHECK.match, _STEP_SEPARATOR.split(command)))
     return not (is_file_check or is_static_check(command))
+
+
+def only_queries_services(command: str) -> bool:
+    """Return whether `command` is nothing but a database's own client and shell tests."""
+    steps = _STEP_SEPARATOR.split(command)
+    return all(_SERVICE_QUERY.match(step) or _FILE_CHECK.match(step) for step in steps)
 
 
 def has_loaded_tests(reads: FileReads | None) -> bool:

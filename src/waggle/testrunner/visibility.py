@@ -26,6 +26,7 @@ from waggle.testrunner.reads import (
     claims_to_run_code,
     has_loaded_tests,
     merge_reads,
+    only_queries_services,
 )
 from waggle.testrunner.suite_run import CommandResult, SuiteRun
 from waggle.testrunner.suite_runner import SuiteRunner
@@ -224,7 +225,10 @@ class _ObservedTree:
         script = _SHELL_SCRIPT.fullmatch(command)
         if script and script[1] in self.files.entries:
             lines = self.files.read_text(script[1]).splitlines()
-            if not any(claims_to_run_code(line) for line in lines if not line.startswith("#")):
+            code = [line for line in lines if claims_to_run_code(line) and not line.startswith("#")]
+            # A run's own database starts empty, so it holds no installed copy of the code.
+            has_services = self._runner.environments.base_env.sandbox.policy.services is not None
+            if not code or (has_services and all(map(only_queries_services, code))):
                 return False
         if reads is None or not has_loaded_tests(reads):
             return True

@@ -7,7 +7,13 @@ import pytest
 from waggle.testrunner import reporting
 from waggle.testrunner.path_classifier import PathClassifier
 from waggle.testrunner.protections import list_missing_protections
-from waggle.testrunner.reads import FileReads, PackageLayout, claims_to_run_code, merge_reads
+from waggle.testrunner.reads import (
+    FileReads,
+    PackageLayout,
+    claims_to_run_code,
+    merge_reads,
+    only_queries_services,
+)
 from waggle.testrunner.results import TestResults as Results
 
 PATHS = (
@@ -95,3 +101,9 @@ def test_a_missing_protection_is_named(
 ) -> None:
     sentences = list_missing_protections(command, reporting.WITH_CANARIES, results)
     assert [expected in sentence for sentence in sentences] == ([True] if expected else [])
+
+
+def test_query_counts_as_a_shell_check_only_if_nothing_else_runs() -> None:
+    assert only_queries_services("""test "$(psql "$URL" -c 'select 1')" = 1 && redis-cli ping""")
+    assert not only_queries_services("psql -f schema.sql && ./check")
+    assert not only_queries_services('psql -c "$(docker run app)"')
