@@ -25,6 +25,7 @@ from waggle.ranking.candidates import get_task_id
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.service_spec import TrySettings
+from waggle.sandbox.services import checks, host
 from waggle.testrunner import application
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.utils.model import Model
@@ -122,7 +123,13 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
     suite = build_task_suite(context, task, os.path.join(directory, shorten_id(task.id)))
     sandbox = suite.environments.base_env.sandbox
     application.require_usable_port(sandbox, settings)
-    allow_list.announce_allow_list(context, sandbox)
+    if sandbox.capabilities.has_private_network:  # what agents can reach does not apply
+        checks.require_usable_services(sandbox)
+        abandoned = host.stop_abandoned_services(sandbox.runs_dir, sandbox.environ)
+        for warning in (*abandoned, *checks.list_service_warnings(sandbox)):
+            context.emit("warning", warning)
+    else:
+        allow_list.announce_allow_list(context, sandbox)
     if not sandbox.capabilities.hides_files:
         context.emit("warning", f"Applications run like agents. {describe_isolation(sandbox)}")
     for port in sandbox.policy.ports:
