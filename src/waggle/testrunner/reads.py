@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterable
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems.inspection.checks import DATABASE_CLIENT
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.path_classifier import (
     SOURCE_SUFFIXES,
@@ -28,7 +29,6 @@ _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
 _FILE_CHECK = re.compile(
     r"[\s!({}]*(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
 )
-_SERVICE_QUERY = re.compile(r"[\s!({]*(?:psql|mysql|redis-cli)\s")
 
 
 class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -72,7 +72,7 @@ def claims_to_run_code(command: str) -> bool:
 def only_queries_services(command: str) -> bool:
     """Return whether `command` is nothing but a database's own client and shell tests."""
     steps = _STEP_SEPARATOR.split(command)
-    return all(_SERVICE_QUERY.match(step) or _FILE_CHECK.match(step) for step in steps)
+    return all(DATABASE_CLIENT.match(step) or _FILE_CHECK.match(step) for step in steps)
 
 
 def has_loaded_tests(reads: FileReads | None) -> bool:

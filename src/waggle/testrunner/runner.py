@@ -47,8 +47,11 @@ OUTPUT_LINES_MAX = 20_000
 RUN_ID_BYTES = 6
 INVALID_RUN_STATUS = 125
 """The exit status of a run that exited with 0 although its reports do not support that."""
-_SAVE_NETWORK_COUNTERS = '"$@"; status=$?; cat /proc/net/snmp 2>/dev/null >"$0"; exit $status'
-"""Runs a command, and then saves the counters of its private network before that disappears."""
+_SAVE_NETWORK_COUNTERS = (
+    'cat /proc/net/snmp 2>/dev/null >"$0"; "$@"; status=$?; '
+    'cat /proc/net/snmp 2>/dev/null >>"$0"; exit $status'
+)
+"""Saves a private network's counters around a command. Waiting for services raises them too."""
 _ATTEMPT_FAILS = re.compile(rb"^Tcp:(?: -?\d+){6} (\d{1,18}) ", re.MULTILINE)
 
 
@@ -333,8 +336,8 @@ def _read_results(reporter_env: ReporterEnv, log: str) -> TestResults | None:
 
 def _count_failed_connections(counters_path: str) -> int:
     with contextlib.suppress(InputLimitError):  # a test replaced the file
-        if match := _ATTEMPT_FAILS.search(read_report_file(counters_path)):
-            return int(match[1])
+        if counts := _ATTEMPT_FAILS.findall(read_report_file(counters_path)):
+            return int(counts[-1]) - int(counts[0])
     return 0
 
 
@@ -421,9 +424,9 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     argv = process.build_shell_argv(command_paths.expand_home_in_command(command, env.home))
     process_file = f"{tree.run_dir}.process"
     async with contextlib.AsyncExitStack() as stack:
-        services = services or await stack.enter_async_context(
-            ServiceRun("setup" if gateway else "test", env.warn)
-        )
+        if services is None:
+            services = ServiceRun("setup" if gateway else "test", env.warn)
+            stack.push_async_exit(services)
         sandbox = await asyncio.to_thread(services.open, env.sandbox, tree, env.entropy)
         sandbox = gateway.open(sandbox, tree, variables) if gateway else sandbox
         launch = sandbox.wrap_command(

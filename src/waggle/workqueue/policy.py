@@ -261,7 +261,8 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
     """
     names = document["services"] if isinstance(document.get("services"), dict) else {}
     tables: list[tuple[tuple[str, ...], type[Struct]]] = [(("try",), TrySettings)]
-    for path, kind in [*tables, *((("services", name), Service) for name in names)]:
+    tables += [(("services", name), Service) for name in names]
+    for path, kind in tables:
         if problem := _find_table_error(path, kind, document):
             line = _find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
             raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")

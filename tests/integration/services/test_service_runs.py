@@ -149,6 +149,17 @@ def test_a_bad_table_is_reported_with_its_line(table: str, message: str) -> None
     assert caught.value.code == "invalid"
 
 
+def test_waiting_for_a_service_is_not_a_failed_connection_of_the_tests(
+    workspace: Workspace,
+) -> None:
+    env = build_env(workspace, f"[services.api]\nport = 8025\nrun = '{SERVER}'")
+    head, directory = workspace.git("rev-parse", "HEAD"), str(workspace.worktrees / "run")
+    connect = f"{PYTHON} -c \"import socket; socket.socket().connect(('127.0.0.1', 8026))\""
+    plan = runner.TestPlan(base=head, commit=head, tests=("false", connect), timeout_s=None)
+    test_runs = asyncio.run(runner.run_tests(env, plan, directory, directory))
+    assert [test_run.failed_connections for test_run in test_runs] == [0, 1]
+
+
 def commit_api(workspace: Workspace, init: str, run: str = SERVER) -> None:
     table = f"[services.api]\nport = 8025\nrun = '''{run}'''\ninit = 'sh init.sh'\n"
     workspace.commit({POLICY_FILE: table, "init.sh": init})
