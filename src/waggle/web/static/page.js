@@ -12,7 +12,13 @@ const setCurrent = (index) => {
   current = index;
   items[current].setAttribute("aria-current", "true");
 };
-items.forEach((item, i) => item.addEventListener("focusin", () => setCurrent(i)));
+// Showing the shortcuts moves the buttons, so a pressed one would slip away before it is released.
+let isPressed = false;
+for (const type of ["mousedown", "mouseup", "dragend"]) document.addEventListener(type, () => (isPressed = type === "mousedown"));
+items.forEach((item, i) => {
+  item.addEventListener("focusin", () => isPressed || setCurrent(i));
+  item.addEventListener("click", () => setCurrent(i));
+});
 document.addEventListener("keydown", (event) => {
   if (event.key === "Escape") queryAll("details[open][name]").forEach((element) => (element.open = false));
   if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
