@@ -11,6 +11,7 @@ BENCHMARKS = {
     "queue": ("queue_runs", "the time that the merge queue adds to the agents' work"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),
+    "services": ("services", "the cost and the isolation of a PostgreSQL server for every run"),
     "forge": ("forge", "API requests to GitHub, GitLab and Gitea, when idle and for each task"),
     "limits": ("limits", "how cost grows with the input, and the cost of refusing too much"),
     "coordination": ("coordination", "per-device logs compared with a coordinator"),
