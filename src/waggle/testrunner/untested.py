@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 
 from waggle.space import LocalSpace
 from waggle.testrunner import baselines
@@ -50,8 +50,11 @@ def _list_test_names(baseline_run: baselines.BaselineRun) -> Collection[str]:
 
 
 def _describe_uncovered_files(
-    paths: Iterable[str], ran: Collection[str], command_text: str
+    paths: Collection[str], ran: Collection[str], command_text: str
 ) -> list[str]:
+    # Some runners name a test `package.module.Class.method`, and not by its file.
+    modules = {name.rsplit(".", 2)[0].replace(".", "/") for name in ran}
+    ran = [*ran, *(path for path in paths if os.path.splitext(path)[0] in modules)]
     reached = {
         suffix
         for ecosystem in ECOSYSTEMS
