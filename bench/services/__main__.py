@@ -31,7 +31,7 @@ from bench.speed.timing import report_progress
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.sandbox.services.spec import Service, Services
+from waggle.sandbox.service_spec import Service, Services
 from waggle.testrunner import runner
 from waggle.worktree import run_dirs
 
