@@ -48,7 +48,7 @@ user = "shop"
 init = "python manage.py migrate"
 init_for_tests = false
 """
-CHANGE_AND_TEST = "echo discount | sh agent.sh && python manage.py test"
+CHANGE_AND_TEST = "sh agent.sh && python manage.py test"
 START_TIME = "select pg_postmaster_start_time()"
 _PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}
 
@@ -146,7 +146,7 @@ def format_verdict(candidate: dict[str, Any]) -> str:
 def measure_agreement(directory: Path) -> list[str]:
     """Return the section on the verdicts of identical candidates."""
     verdicts, passing_agents = Counter[str](), 0
-    # The number keeps waggle from recognizing the change and reusing a test result.
+    # The comment keeps waggle from recognizing the change and reusing a test result.
     agent = f"""sh -c 'echo "# $WAGGLE_AGENT" >> shop/models.py; {CHANGE_AND_TEST}'"""
     for number in range(RACES):
         report_progress(f"race {number + 1} of {RACES}")
@@ -173,7 +173,7 @@ def measure_agreement(directory: Path) -> list[str]:
 def choose_reply(conversation: Conversation) -> Reply:
     """Have a client change the shop and run its tests, and then note which server it used."""
     note_server = f"psql -h localhost -U shop -Atc '{START_TIME}' > server.txt"
-    command = f"{CHANGE_AND_TEST} && {note_server}; touch done.txt"
+    command = f"echo discount test | {CHANGE_AND_TEST} && {note_server}; touch done.txt"
     if conversation.results:  # A client may return from a command that is still running.
         command = "until [ -e done.txt ]; do sleep 1; done; echo done-$((6 * 7))"
     if "done-42" in conversation.text or conversation.results >= CLIENT_STEPS_MAX:
