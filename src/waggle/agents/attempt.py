@@ -228,15 +228,7 @@ class AttemptRunner:
         for warning in self.race_context.logins.take_warnings():
             self._emit("warning", message=warning)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
-        agent_process = await process.start_process(
-            start.argv,
-            cwd=start.cwd,
-            env=start.env,
-            fds=start.fds,
-            stdin=stdin,
-            log_path=self.log_path,
-            pid_file=self.pid_file,
-        )
+        agent_process = await process.start_program(start, stdin, self.log_path, self.pid_file)
         self._process = agent_process
         if self.is_stopped:  # the stop request arrived before the process existed
             await process.stop_process(agent_process)

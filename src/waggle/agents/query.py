@@ -116,15 +116,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         for warning in logins.take_warnings():
             on_warning(warning)
         pid_file = f"{directory}.process"
-        agent_process = await process.start_process(
-            start.argv,
-            cwd=start.cwd,
-            env=start.env,
-            fds=start.fds,
-            stdin=stdin,
-            log_path=log_path,
-            pid_file=pid_file,
-        )
+        agent_process = await process.start_program(start, stdin, log_path, pid_file)
         process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
         try:
             process_end = await process.wait_for_process(

@@ -20,6 +20,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.sandbox import capped_log, strays
+from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.strays import PID_FILE_VARIABLE
 from waggle.utils.keep_awake import keep_awake
 from waggle.utils.process import (
@@ -55,6 +56,21 @@ class ProcessEnd(Struct, frozen=True, kw_only=True):
 def build_shell_argv(command: str) -> tuple[str, ...]:
     """Return the argument list that runs `command` unchanged in the system shell."""
     return ("sh", "-c", command)
+
+
+async def start_program(
+    start: ProgramStart, stdin: bytes, log_path: str, pid_file: str
+) -> asyncio.subprocess.Process:
+    """Start what a sandbox has wrapped, as `start_process` does."""
+    return await start_process(
+        start.argv,
+        cwd=start.cwd,
+        env=start.env,
+        fds=start.fds,
+        stdin=stdin,
+        log_path=log_path,
+        pid_file=pid_file,
+    )
 
 
 async def start_process(

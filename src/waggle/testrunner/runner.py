@@ -433,15 +433,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
             tree, (*wrapper, *argv), variables, network=bool(gateway), exposed_paths=hidden_mounts
         )
         launch = services.attach(gateway.route_through_proxy(launch) if gateway else launch)
-        started = await process.start_process(
-            launch.argv,
-            cwd=launch.cwd,
-            env=launch.env,
-            fds=launch.fds,
-            stdin=b"",
-            log_path=log,
-            pid_file=process_file,
-        )
+        started = await process.start_program(launch, b"", log, process_file)
         process_end = await process.wait_for_process(started, limit_s, process_file, log)
         process.remove_pid_file(process_file)
         services.raise_for_failure(log, was_stopped=process_end.timed_out)
