@@ -64,6 +64,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "tests/settings.py": "",
             "tests/test_a.py": UNITTEST_TEST,
             "tests/test_b.py": UNITTEST_TEST,
+            "django/__init__.py": "",
             "django/__main__.py": "import sys\nprint('Django runs', *sys.argv[1:])\n",
         },
         "python -m django test --settings=tests.settings",
