@@ -13,6 +13,7 @@ from typing import cast
 
 import msgspec
 import pytest
+from tests.e2e.queue.test_invitations import Fleet, fleet
 from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
@@ -23,12 +24,13 @@ from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services import checks, presets
 from waggle.sandbox.services.run import find_free_port
+from waggle.state.forge_entries import ForgeTask
 from waggle.testrunner import runner
 from waggle.workqueue import policy
 from waggle.workqueue.policy import POLICY_FILE
 from waggle.worktree import commits
 
-__all__ = ["workspace"]
+__all__ = ["fleet", "workspace"]
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 SQL = "psql -Atq -v ON_ERROR_STOP=1 -U shop shop -c"
 DATABASE = f"""
@@ -245,3 +247,32 @@ def test_a_candidates_init_cannot_change_its_reviewers_files(workspace: Workspac
     agents = ("--agent", workspace.write_fixer(), "--reviewer", workspace.write_agent("r", review))
     worked = workspace.waggle("work", *agents, "--max-tasks", "1")
     assert [vote["reason"] for vote in workspace.entries("vote.cast")] == ["Looks right."], worked
+
+
+COUNTER_TEST = 'test "$(redis-cli incr runs)" = 1'
+"""Passes only with a Redis that no other program has used."""
+COUNTER_AGENT = "test $(redis-cli incr runs) = 1 && echo x >$WAGGLE_AGENT.txt"
+
+
+def test_an_invited_worker_gives_a_forge_task_its_services(fleet: Fleet) -> None:
+    fleet.commit({POLICY_FILE: f"tests = [{COUNTER_TEST!r}]\nplaceholder_tests = true\n{CACHE}"})
+    fleet.git("push", "-q", "origin", "main")
+    secret, worker = fleet.invite(), fleet.clone("worker")
+    issue = ForgeTask(title="issue", prompt="do it", forge="gitea", repository="o/r", number=1)
+    fleet.forge_entry(fleet.repo_root, issue)
+    fleet.json("sync")
+    agent = shlex.join(["sh", "-c", COUNTER_AGENT])
+    worked = fleet.run_on(worker, "work", "--agent", agent, "--json", WAGGLE_INVITE=secret)
+    assert [event["status"] for event in worked.events if event["event"] == "ended"] == ["done"]
+    assert (worked.status, worked.result["branch"]["tested"]) == (0, True), worked
+
+
+def test_check_and_combine_get_services_too(workspace: Workspace) -> None:
+    workspace.commit(
+        {POLICY_FILE: f"tests = [{COUNTER_TEST!r}]\nplaceholder_tests = true\n{CACHE}"}
+    )
+    result = workspace.race("--agent", shlex.join(["sh", "-c", COUNTER_AGENT]), "-n", "2").result
+    first, second = result["winner"]["id"], result["rivals"][0]["id"]
+    assert [check["exit"] for check in workspace.json("check", first)["checks"]] == [0]
+    combined = workspace.waggle("combine", first, second)
+    assert combined.status == 0, combined
