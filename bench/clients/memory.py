@@ -10,7 +10,7 @@ from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import Conversation, Reply
 from bench.pages import write_results_section
-from waggle.agents import clients
+from waggle.agents.clients import clients
 
 FACT = "the hive stands in the south"
 _DIRECTORY = re.compile(r"file-based memory at `([^`]+)`")

@@ -24,7 +24,7 @@ from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, Conversation, Reply, build_shell_call
 from bench.pages import get_page, write_results_section
-from waggle.agents import clients
+from waggle.agents.clients import clients
 
 CLIENTS = ("claude", "codex", "copilot", "gemini", "opencode")
 """The clients that `waggle init` supports and that are in a package registry."""

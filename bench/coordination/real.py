@@ -58,7 +58,7 @@ open(f"{name}.md", "w").write(f"{word} {number}\\n")
 os.write(note, json.dumps([int(device), began, time.time()]).encode())
 """
 WORKER = """import sys
-from waggle.workqueue import scheduler
+from waggle.workqueue.scheduling import scheduler
 speed = float(sys.argv.pop(1))
 scheduler.RETRY_DELAYS_MS = tuple(int(delay / speed) for delay in scheduler.RETRY_DELAYS_MS)
 scheduler.JOIN_DELAY_MS = int(scheduler.JOIN_DELAY_MS / speed)

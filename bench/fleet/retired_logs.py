@@ -18,7 +18,7 @@ from waggle.log.sshsig import sign_message
 from waggle.logstore.commit import format_log_ref
 from waggle.store.identity import derive_private_key
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
-from waggle.workqueue.loader import compute_tests_digest
+from waggle.workqueue.integration.loader import compute_tests_digest
 
 SPACE = "main"
 TEST_COMMAND = "true"

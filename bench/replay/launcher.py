@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import sys
 
-from waggle.workqueue import loader, scheduler
+from waggle.workqueue.integration import loader
+from waggle.workqueue.scheduling import scheduler
 
 SPEEDUP = 30
 

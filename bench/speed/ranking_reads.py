@@ -17,7 +17,7 @@ from waggle.ranking.ballot import Ballot
 from waggle.ranking.checks import Check
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import Draft, LocalSpace
-from waggle.workqueue.leaderboard import load_ballot, rank_candidates
+from waggle.workqueue.scheduling.leaderboard import load_ballot, rank_candidates
 
 CHECKER = Agent(name="checker")
 _SCAN = """SELECT v.candidate, count(*), sum(v.score) FROM candidate c

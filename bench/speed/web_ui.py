@@ -15,7 +15,7 @@ from bench.speed.commands import WAGGLE, run_process
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 from bench.speed.timing import Samples, make_timer, measure_alternately, report_progress
-from waggle.agents.publish import Claims, publish_commit
+from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.log.entry import Agent
 from waggle.state.tasks import find_task
 

@@ -28,7 +28,7 @@ def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:
     `task` is an id or a unique prefix of one. Raises `not_found`, `ambiguous` or `invalid`.
     """
     from waggle.state.tasks import find_task
-    from waggle.workqueue.leaderboard import rank_candidates
+    from waggle.workqueue.scheduling.leaderboard import rank_candidates
 
     with space.stored() as local_space:
         return rank_candidates(local_space, find_task(local_space.refresh_view(), task).id, rule)

@@ -11,8 +11,8 @@ Exports the types that API methods return and that `Space.follow` yields.
             case shapes.TaskClaim(task=task): ...
 """
 
-from waggle.agents.race import Failure
-from waggle.agents.transcript_render import Passage
+from waggle.agents.clients.transcript_render import Passage
+from waggle.agents.races.race import Failure
 from waggle.audit import Audit, Fork, Problem
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from waggle.workqueue.contention import Bid, decide_turn
+from waggle.workqueue.scheduling.contention import Bid, decide_turn
 
 PATIENCE_MS = 1000
 

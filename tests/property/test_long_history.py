@@ -34,7 +34,7 @@ from waggle.state.runs import RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import FIELDS, TaskAdd, TaskEdit
 from waggle.utils.clock import DRIFT_MS_MAX
 from waggle.view import trust, updater
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 
 @contextmanager

@@ -40,7 +40,7 @@ from waggle.state.remarks import (
 from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.task_entries import TaskAdd, TaskEdit
 from waggle.utils.clock import timestamp_to_millis
-from waggle.workqueue.budget import compute_budget_use
+from waggle.workqueue.scheduling.budget import compute_budget_use
 
 BodyT = TypeVar("BodyT", bound=Body)
 MOMENTS = st.integers(START_MS - 1000, START_MS + 2 * EXPIRED_SHOWN_MS)

@@ -79,10 +79,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "end."
         ),
         {
-            "A plan": "agents.query:ANSWER_BYTES_MAX",
+            "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
             "Tasks in a plan": "commands.worker.plan:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
-            "A final message": "agents.final_message:MESSAGE_CHARS_MAX",
+            "A final message": "agents.clients.final_message:MESSAGE_CHARS_MAX",
             "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
             "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",
             "The same, at the highest setting": "utils.clock:CONTENT_BYTES_HARD_MAX",
@@ -100,7 +100,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",
             "A script that a hook runs": "agents.client_config.discovery:SCRIPT_BYTES_MAX",
             "A tool's settings, such as `.npmrc`": "sandbox.host_settings:SETTINGS_BYTES_MAX",
-            "A session file that has a run's usage": "agents.session_files:_USAGE_FILE_BYTES_MAX",
+            "A session file that has a run's usage": "agents.clients.session_files:_USAGE_FILE_BYTES_MAX",
         },
     ),
     "Network allow-list": (
@@ -109,7 +109,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "fewer connections if waggle may open fewer than 4,096 files."
         ),
         {
-            "Hosts in `.waggle.toml`": "workqueue.policy:HOSTS_MAX",
+            "Hosts in `.waggle.toml`": "workqueue.settings.policy:HOSTS_MAX",
             "Denied hosts of one run": "sandbox.network.gateway:DENIED_HOSTS_MAX",
             "Connections of one agent": "sandbox.network.server:CONNECTIONS_MAX",
             "The header of a request or response": "sandbox.network.proxy:HEADER_BYTES_MAX",
@@ -129,8 +129,8 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         "",
         {
             "`config.toml` and `effects.toml`": "store.config:CONFIG_BYTES_MAX",
-            "`.waggle.toml`": "workqueue.policy:POLICY_BYTES_MAX",
-            "Ports in `.waggle.toml`": "workqueue.policy:PORTS_MAX",
+            "`.waggle.toml`": "workqueue.settings.policy:POLICY_BYTES_MAX",
+            "Ports in `.waggle.toml`": "workqueue.settings.policy:PORTS_MAX",
             "A client's settings file that `init` edits": "onboarding.installer:FILE_BYTES_MAX",
             "Nesting in any of these": _NESTING,
             "A shared file": "shared_files.merged_text:TEXT_BYTES_MAX",
@@ -157,9 +157,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Nesting in an MCP message": "mcp.limits:MESSAGE_DEPTH_MAX",
             "Values in an MCP message": "mcp.limits:MESSAGE_VALUES_MAX",
             "Values in the arguments of an MCP tool": "mcp.dispatch:VALUES_MAX",
-            "A line from a client": "agents.transcript_parser:LINE_BYTES_MAX",
+            "A line from a client": "agents.clients.transcript_parser:LINE_BYTES_MAX",
             "A line from an ACP agent": "agents.acp_client.protocol:LINE_BYTES_MAX",
-            "Arrays and objects in either line": "agents.transcript_parser:LINE_CONTAINERS_MAX",
+            "Arrays and objects in either line": "agents.clients.transcript_parser:LINE_CONTAINERS_MAX",
             "A command from a sandboxed agent": "broker.client:REQUEST_BYTES_MAX",
             "A form in the web UI": "web.app:FORM_BYTES_MAX",
             "A message between sync daemons": "sync.wire:MESSAGE_BYTES_MAX",

@@ -17,7 +17,8 @@ from waggle.sandbox.network import gateway
 from waggle.sandbox.services import checks, host
 from waggle.state.tasks import Task
 from waggle.utils.files import write_private_file
-from waggle.workqueue import policy, target
+from waggle.workqueue.integration import target
+from waggle.workqueue.settings import policy
 from waggle.worktree import commits
 
 _RACE_HOSTS_FILE = "network.json"

@@ -33,7 +33,7 @@ def archive_and_clean_up(
 ) -> RemoteArchived:
     """Archive `logs`, and delete the checkpoint refs that retired devices have left behind."""
     # Most syncs archive nothing, and need not load the queue's modules.
-    from waggle.workqueue.checkpoint_sync import delete_spent_checkpoint_refs
+    from waggle.workqueue.scheduling.checkpoint_sync import delete_spent_checkpoint_refs
 
     outcome = archive_logs(space, transport, remote, logs)
     if outcome.trouble is None:

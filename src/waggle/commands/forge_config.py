@@ -11,10 +11,11 @@ from msgspec import Struct
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.workqueue import policy, target
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.policy import POLICY_FILE
-from waggle.workqueue.target import Target
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.forge_settings import ForgeSettings
+from waggle.workqueue.settings.policy import POLICY_FILE
 from waggle.worktree.commits import open_common_git
 
 if TYPE_CHECKING:

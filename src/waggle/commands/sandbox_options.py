@@ -20,8 +20,8 @@ from waggle.sandbox.service_spec import Services
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.store import invitation_secret, operator_key
 from waggle.testrunner.runner import TestEnvironment
-from waggle.workqueue import policy as work_policy
-from waggle.workqueue import untrusted_tasks
+from waggle.workqueue.settings import policy as work_policy
+from waggle.workqueue.workers import untrusted_tasks
 
 SECONDS_MAX = work_policy.SECONDS_MAX
 TimeoutOpt = Annotated[

@@ -16,7 +16,7 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.relative_paths import prepend_cd
 from waggle.testrunner.service_proposal import PORT_MIN, ServiceFinder, Table, format_tables
 from waggle.utils.text import format_truncated_list, sanitize_line
-from waggle.workqueue import policy
+from waggle.workqueue.settings import policy
 
 _FALLBACK_TRY_PORT = 8000
 

@@ -6,17 +6,20 @@ from typing import TYPE_CHECKING
 
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
-from waggle.workqueue import status_cache
+from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
-    from waggle.workqueue.snapshot import Snapshot
+    from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 def rebuild_queue_snapshot(context: Context) -> Snapshot:
     """Rebuild the branches on the most recently used target, without running agents or tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.merge.tree_merge import MergeCache
-    from waggle.workqueue import policy, saved_settings, snapshot, target
+    from waggle.workqueue.integration import target
+    from waggle.workqueue.landing import saved_settings
+    from waggle.workqueue.scheduling import snapshot
+    from waggle.workqueue.settings import policy
 
     repository = context.repository
     settings = target.load_settings(repository.store_dir) or target.WorkSettings()

@@ -19,7 +19,7 @@ from waggle.state.tasks import Task
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.files import read_cache_file
-from waggle.workqueue.test_config import TestOptions
+from waggle.workqueue.settings.test_config import TestOptions
 
 RACE_REQUEST_FILE = "asked.json"
 

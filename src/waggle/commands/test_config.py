@@ -13,7 +13,7 @@ from typing import TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.run_context import AGENT_TIMEOUT_S
+from waggle.agents.runs.run_context import AGENT_TIMEOUT_S
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.sandbox_options import SandboxOptions, build_test_environment
@@ -23,10 +23,12 @@ from waggle.sandbox.backend import SandboxChoice
 from waggle.state.task_lists import has_forge_tasks
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
-from waggle.workqueue import policy, saved_settings, target
-from waggle.workqueue.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
-from waggle.workqueue.target import WorkSettings
-from waggle.workqueue.test_config import TestConfig, TestOptions
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.landing import saved_settings
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.test_config import TestConfig, TestOptions
 
 Options = TypeVar("Options", bound=TestOptions)
 

@@ -13,7 +13,7 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.proposal import UnrunCheck, propose_tests
 from waggle.testrunner.relative_paths import strip_leading_cd
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line
-from waggle.workqueue import policy
+from waggle.workqueue.settings import policy
 from waggle.worktree import commits
 
 LISTED_MAX = 6

@@ -24,8 +24,8 @@ from waggle.state.forge_entries import (
     ReviewState,
 )
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.model import Attempt
+from waggle.workqueue.integration.model import Attempt
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 COMMENTS_BYTES_MAX = 24_000
 """The encoded size of one entry's comments, which leaves room for the largest CI log."""

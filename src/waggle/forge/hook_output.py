@@ -7,7 +7,7 @@ from functools import partial
 
 from waggle.forge.feedback_text import clean_log_tail, redact_secrets
 from waggle.forge.round import Round
-from waggle.workqueue.model import QueueState
+from waggle.workqueue.integration.model import QueueState
 
 HOOK_OUTPUT_CHARS_MAX = 3000
 _HOOK_REJECTION = re.compile(r"the \S+ hook .*\n")

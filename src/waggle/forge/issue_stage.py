@@ -38,7 +38,7 @@ from waggle.state.agent_questions import AgentQuestion
 from waggle.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.utils.ids import get_writer_name, get_writer_replica
 from waggle.utils.text import shorten_id
-from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 def plan_issues(round_: Round) -> Plan:

@@ -19,8 +19,8 @@ from waggle.forge.round import Round
 from waggle.state.forge_entries import ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import format_truncated_list, shorten_id
-from waggle.workqueue.gate import record_hook_rejection
-from waggle.workqueue.landing import HookRejectedError
+from waggle.workqueue.landing.landing import HookRejectedError
+from waggle.workqueue.workers.branch_gate import record_hook_rejection
 
 _REFUSED_FILE = "forge-refused-branches.json"
 

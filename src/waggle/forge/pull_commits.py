@@ -19,12 +19,12 @@ from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCo
 from waggle.space import LocalSpace
 from waggle.utils.markdown import disarm_plain_text
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
-from waggle.workqueue import push_errors
-from waggle.workqueue.branch import build_candidate_commit, parse_landed_candidates
-from waggle.workqueue.commit_message import REVERT_TRAILER
-from waggle.workqueue.remote_branches import run_transfer
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.target import find_separate_push_url, push_refs
+from waggle.workqueue.integration import push_errors
+from waggle.workqueue.integration.branch import build_candidate_commit, parse_landed_candidates
+from waggle.workqueue.integration.commit_message import REVERT_TRAILER
+from waggle.workqueue.integration.remote_branches import run_transfer
+from waggle.workqueue.integration.target import find_separate_push_url, push_refs
+from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.worktree import commits, lfs
 
 _REVERTED_CANDIDATE = re.compile(rf"^{REVERT_TRAILER}: ([0-9a-f]{{64}})$", re.MULTILINE)

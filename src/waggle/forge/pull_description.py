@@ -18,14 +18,14 @@ from waggle.ranking.verdicts import format_verdict_label
 from waggle.space import LocalSpace
 from waggle.utils.markdown import disarm_plain_text, escape_markdown
 from waggle.utils.text import format_count, shorten_id
-from waggle.workqueue.commit_message import clean_message, format_subject
-from waggle.workqueue.model import QueuedCandidate
-from waggle.workqueue.pull_request_text import (
+from waggle.workqueue.integration.commit_message import clean_message, format_subject
+from waggle.workqueue.integration.model import QueuedCandidate
+from waggle.workqueue.landing.pull_request_text import (
     describe_task_cost,
     format_fact_list,
     list_candidate_facts,
 )
-from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.scheduling.snapshot import Snapshot
 
 EVIDENCE_CHARS_MAX = 40_000
 """The evidence is cut off here, because GitHub refuses a text of more than 65,536 characters."""

@@ -12,10 +12,10 @@ from waggle.forge.pull_commits import PullCommits
 from waggle.forge.pull_model import STATUS_NAME, Change, Lane, Notice, Offer
 from waggle.state.forge import IssueLink
 from waggle.utils.text import format_count, sanitize_line
-from waggle.workqueue.ci_files import filter_ci_paths
-from waggle.workqueue.merge_order import list_prerequisites
-from waggle.workqueue.model import QueuedCandidate
-from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.integration.merge_order import list_prerequisites
+from waggle.workqueue.integration.model import QueuedCandidate
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.settings.ci_files import filter_ci_paths
 
 
 def add_task_offer(lane: Lane, link: IssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:

@@ -27,8 +27,8 @@ from waggle.forge.pull_model import STATUS_NAME, Lane, Notice, ObservedPull, Off
 from waggle.state.forge import CI_LABELS, format_review_label
 from waggle.state.forge_entries import ForgePull
 from waggle.utils.text import format_count
-from waggle.workqueue.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
-from waggle.workqueue.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.scheduling.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 
 _CLOSED_BATCH = "the batch's pull request was closed"
 _UNTESTED = CommitStatus(

@@ -26,7 +26,7 @@ from waggle.space import LocalSpace
 from waggle.sync.git_sync import GitSync, publish_withheld_commits
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.utils.model import Model
-from waggle.workqueue.forge_settings import ForgeSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 STAGES: tuple[Stage, ...] = (plan_repository_change, plan_issues, plan_pull_requests)
 PASSES_MAX = 6

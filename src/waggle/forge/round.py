@@ -17,8 +17,8 @@ from waggle.state.forge_entries import ForgeAccount
 from waggle.store.journal import Written
 from waggle.utils.ids import blake2b
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.forge_settings import ForgeSettings, is_repository_name
-from waggle.workqueue.snapshot import Snapshot, take_snapshot
+from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
+from waggle.workqueue.settings.forge_settings import ForgeSettings, is_repository_name
 
 FORGE_AGENT = Agent(name="waggle-forge")
 """The author of the reconciler's entries."""

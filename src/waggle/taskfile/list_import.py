@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import structs
 
-from waggle.agents import prompts
+from waggle.agents.runs import prompts
 from waggle.errors import WaggleError
 from waggle.log.line import validate_name
 from waggle.space import Draft

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from waggle.agents import prompts
+from waggle.agents.runs import prompts
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
     DEPENDS_MAX,

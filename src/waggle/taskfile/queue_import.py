@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from msgspec import structs
 
-from waggle.agents import prompts
+from waggle.agents.runs import prompts
 from waggle.errors import WaggleError
 from waggle.log.entry import Body
 from waggle.log.line import validate_name

@@ -1,6 +1,6 @@
 """The gate: performs the test runs that `verdict.py` asks for until it reaches a verdict.
 
-Commands reach it through `agents/judging.py`, which supplies what belongs to the task.
+Commands reach it through `agents/reviews/judging.py`, which supplies what belongs to the task.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ from waggle.web import diff_view, result_matrix
 from waggle.web.diff_view import SideBySide
 from waggle.web.result_matrix import Column, CommandOutcomes
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.commits import to_display_path
 from waggle.worktree.diff import count_changed_lines

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import race_status
+from waggle.agents.races import race_status
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
@@ -29,8 +29,8 @@ from waggle.utils.text import format_count, format_local_time
 from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue import leaderboard, status_cache
-from waggle.workqueue.target import load_settings
+from waggle.workqueue.integration.target import load_settings
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree.diff import format_change_size
 
 BOARD_STATES = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")

@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from waggle.agents import race_status
-from waggle.agents.event_log import read_events
-from waggle.agents.timeline import RaceTimeline, build_timeline
+from waggle.agents.races import race_status
+from waggle.agents.races.event_log import read_events
+from waggle.agents.races.timeline import RaceTimeline, build_timeline
 from waggle.commands.context import Context
 from waggle.commands.operation import NUMBER_MAX
 from waggle.commands.race.transcript import format_run_stats, transcript
@@ -21,8 +21,8 @@ from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_local_time
 from waggle.web import diff_view, timeline_chart
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue import leaderboard
-from waggle.workqueue.model import WORKER_NAME_PREFIX
+from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
+from waggle.workqueue.scheduling import leaderboard
 
 PAGE_BYTES = 64 * 1024
 

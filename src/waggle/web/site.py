@@ -30,7 +30,7 @@ from waggle.log.entry import format_writer
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.utils.text import escape_invisible, format_test_name, shorten_id
 from waggle.web.forms import Action, ActionRunner
-from waggle.workqueue import status_cache
+from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
     from waggle.log.chain import Head

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from waggle.agents.timeline import Lane, LanePhase, RaceTimeline, estimate_schedule
+from waggle.agents.races.timeline import Lane, LanePhase, RaceTimeline, estimate_schedule
 from waggle.utils.text import format_duration, format_size
 
 WIDTH, HEIGHT = 1000, 100

@@ -11,7 +11,7 @@ from tests.e2e.race.test_agent_questions import SECRET, install_client
 from tests.support.race.timeouts import expire_timeout_after_output
 from tests.support.race.workspace import InProcessWorkspace
 
-from waggle.agents import reviewer
+from waggle.agents.reviews import reviewer
 
 __all__ = ["queue_project"]
 

@@ -10,14 +10,15 @@ from tests.e2e.queue.test_gate import TEST, Project, project, write_test
 from tests.e2e.queue.test_work import AGENT
 
 from waggle import system
-from waggle.agents.submission import DeliveryResult, Submission
+from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.errors import EXIT_FAILED
 from waggle.state.branch import TreeCheck
 from waggle.testrunner.suite_runner import TIMINGS
-from waggle.workqueue import attempts, scheduler, worker
-from waggle.workqueue.branch_tests import QueueTests
-from waggle.workqueue.delivery import Delivery
-from waggle.workqueue.model import BranchPrefix
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.model import BranchPrefix
+from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.workers import task_runner, worker
+from waggle.workqueue.workers.delivery import Delivery
 
 __all__ = ["project"]
 
@@ -129,7 +130,7 @@ def test_work_is_judged_again_after_an_exception_without_a_new_agent_run(
         return await publish(delivery, submission)
 
     monkeypatch.setattr(Delivery, "publish", fail_at_first)
-    monkeypatch.setattr(attempts, "JUDGE_RETRY_DELAYS_S", (0, 0))
+    monkeypatch.setattr(task_runner, "JUDGE_RETRY_DELAYS_S", (0, 0))
     project.change({"a.md": "x"}, then=f"open('{project.marks}/starts', 'a').write('x')")
     ran = project.work("--test", TEST, status=0 if errors == 1 else 1)
     assert any("depth mismatch" in event.get("message", "") for event in ran.events)

@@ -26,10 +26,12 @@ from waggle.state.forge_entries import (
     PullState,
 )
 from waggle.state.task_entries import TaskEdit
-from waggle.workqueue import loader, scheduler, worker
-from waggle.workqueue.companion import CompanionRunner
-from waggle.workqueue.model import QueueState
-from waggle.workqueue.worker_setup import WorkerOptions
+from waggle.workqueue.integration import loader
+from waggle.workqueue.integration.model import QueueState
+from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.workers import worker
+from waggle.workqueue.workers.companion import CompanionRunner
+from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 AGENT = """
 import os, re

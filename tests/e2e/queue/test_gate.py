@@ -15,8 +15,10 @@ from tests.e2e.queue.test_work import AGENT, QueueProject
 
 from waggle.errors import EXIT_FAILED
 from waggle.testrunner.suite_runner import TIMINGS
-from waggle.workqueue import loader, running_attempts, scheduler
-from waggle.workqueue.model import NEWER_GATE
+from waggle.workqueue.integration import loader
+from waggle.workqueue.integration.model import NEWER_GATE
+from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.workers import running_attempts
 
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
 APP = "def total(items):\n    return sum(items)\n"

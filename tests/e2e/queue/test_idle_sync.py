@@ -10,8 +10,8 @@ from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.commands.context import Context
 from waggle.commands.landing import land
-from waggle.workqueue import remote_branches
-from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.integration import remote_branches
+from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 def test_sync_rebuilds_the_queue_only_after_a_change(

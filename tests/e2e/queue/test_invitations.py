@@ -21,7 +21,7 @@ from waggle.state.forge_entries import ForgePull, ForgeTask
 from waggle.state.registry import FOLDS
 from waggle.state.task_entries import TaskEdit
 from waggle.store import invitation_secret
-from waggle.workqueue.policy import WorkPolicy
+from waggle.workqueue.settings.policy import WorkPolicy
 
 AGENT = 'import os\nexec(os.environ["WAGGLE_PROMPT"].partition("\\n\\n")[0])\n'
 

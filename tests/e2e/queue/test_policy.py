@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import Workspace
 
-from waggle.workqueue.policy import POLICY_FILE
+from waggle.workqueue.settings.policy import POLICY_FILE
 
 __all__ = ["workspace"]
 

@@ -9,9 +9,9 @@ from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.support.queue.queue_scenario import run_queue
 
 from waggle.commands.worker.summary import DAY_MS
-from waggle.workqueue import scheduler
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.worker import Worker
+from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.worker import Worker
 
 __all__ = ["queue_project"]
 

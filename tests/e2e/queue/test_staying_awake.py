@@ -12,8 +12,8 @@ import pytest
 from tests.support.inhibitors import FakeInhibitors
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, is_alive, wait_until
 
-from waggle.workqueue import worker
-from waggle.workqueue.start_conditions import StartConditions
+from waggle.workqueue.workers import worker
+from waggle.workqueue.workers.start_conditions import StartConditions
 
 WITH_SYSTEMD = """\
 from waggle.__main__ import main

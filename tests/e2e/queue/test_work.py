@@ -14,7 +14,8 @@ from waggle.errors import EXIT_FAILED
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import TreeCheck, TreeClaim, list_open_tree_claims
-from waggle.workqueue import gate, scheduler
+from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.workers import branch_gate
 
 AGENT = """
 import os
@@ -80,7 +81,7 @@ def queue_project(
     created.commit({"tests/check.py": CHECK_SCRIPT, "numbers/one": "1\n"})
     created.json("init")
     monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
-    monkeypatch.setattr(gate, "RETRY_DELAY_S", 0.0)
+    monkeypatch.setattr(branch_gate, "RETRY_DELAY_S", 0.0)
     yield created
     created.close()
 

@@ -11,7 +11,7 @@ from tests.support.race.workspace import PYTHON, TEST, WAIT_TIMEOUT_S, CommandOu
 LOOKUP = "open('calc.py', 'w').write('def add(a, b): return 3')\n"
 WAGGLE_WITH_FAULTY_GATE = """
 import sys
-from waggle.agents import judging
+from waggle.agents.reviews import judging
 from waggle.__main__ import main
 def fail(*_):
     raise SystemError("a fault")

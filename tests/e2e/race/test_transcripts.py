@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.support.race.workspace import FIX, Workspace
 
-from waggle.agents.event_log import read_events
-from waggle.agents.timeline import build_timeline
+from waggle.agents.races.event_log import read_events
+from waggle.agents.races.timeline import build_timeline
 from waggle.log.entry import Agent
 from waggle.space import Draft
 from waggle.state.runs import RunPlan

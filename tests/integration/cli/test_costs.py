@@ -14,7 +14,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.costs import rank_agents_by_price
 from waggle.state.runs import RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import TaskAdd
-from waggle.workqueue.budget import (
+from waggle.workqueue.scheduling.budget import (
     ASSUMED_MICROUSD_PER_TOKEN,
     compute_budget_use,
     describe_unlimited_agents,

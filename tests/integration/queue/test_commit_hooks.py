@@ -12,8 +12,8 @@ from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.testrunner import runner
-from waggle.workqueue import commit_hooks
-from waggle.workqueue.commit_hooks import (
+from waggle.workqueue.landing import commit_hooks
+from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
     build_commit_hook_prompt_hint,
     run_commit_hooks,

@@ -14,13 +14,13 @@ from waggle.git.pack import compute_object_id
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
 from waggle.state.branch import Blame
-from waggle.workqueue.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
-from waggle.workqueue.branch import Branch, build_branches
-from waggle.workqueue.model import QueuedCandidate, QueuedTask, QueueState
-from waggle.workqueue.scheduler import compute_task_states
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.start_point import StartPoint, find_start_point
-from waggle.workqueue.target import Target
+from waggle.workqueue.integration.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
+from waggle.workqueue.integration.branch import Branch, build_branches
+from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.scheduling.scheduler import compute_task_states
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
 
 
 class Queue:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.support.queue.simulation import DEVICES, SimulatedRun
 
-from waggle.workqueue.scheduler import compute_task_states
+from waggle.workqueue.scheduling.scheduler import compute_task_states
 
 SIMULATED_RUNS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 

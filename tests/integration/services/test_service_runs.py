@@ -26,8 +26,8 @@ from waggle.sandbox.services import checks, presets
 from waggle.sandbox.services.run import find_free_port
 from waggle.state.forge_entries import ForgeTask
 from waggle.testrunner import runner
-from waggle.workqueue import policy
-from waggle.workqueue.policy import POLICY_FILE
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import POLICY_FILE
 from waggle.worktree import commits
 
 __all__ = ["fleet", "workspace"]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from tests.support.sandbox.host import Host
 
-from waggle.agents import side_commits
+from waggle.agents.runs import side_commits
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy

@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 from tests.support.forge.pull_simulation import PullSimulation
 
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.scheduling.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 PASSES_MAX = 4
 

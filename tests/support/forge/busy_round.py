@@ -31,8 +31,8 @@ from waggle.state.forge import list_feedback, list_pulls
 from waggle.state.forge_entries import ForgeRevision
 from waggle.state.registry import FOLDS
 from waggle.utils.process import Job, ProcessResult
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.loader import compute_tests_digest
+from waggle.workqueue.integration.loader import compute_tests_digest
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 if TYPE_CHECKING:
     from tests.support.forge.devices import Device

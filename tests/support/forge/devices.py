@@ -28,8 +28,8 @@ from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.tasks import Task, find_task
 from waggle.store.operator_key import derive_public_key
 from waggle.view.trust import Trust
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.scheduler import ATTEMPTS_MAX, ScheduledTask
+from waggle.workqueue.scheduling.scheduler import ATTEMPTS_MAX, ScheduledTask
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 TESTS = ("true",)
 AGENT = Agent(name="agent")

@@ -14,7 +14,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.state.branch import TreeCheck
 from waggle.state.forge import list_feedback, read_current_pulls
 from waggle.state.forge_entries import ForgeFeedback, ForgePull, ForgeRevision
-from waggle.workqueue.loader import compute_tests_digest
+from waggle.workqueue.integration.loader import compute_tests_digest
 
 
 def list_open_pulls(forge: ForgeWorld) -> list[PullRequest]:

@@ -23,7 +23,7 @@ from waggle.forge.pull_model import (
 )
 from waggle.forge.pull_planner import plan_pulls
 from waggle.state.forge_entries import ForgeFeedback, ForgePull
-from waggle.workqueue.forge_settings import ForgeSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 ISSUES = range(1, 5)
 

@@ -20,10 +20,21 @@ from waggle.git.locate import find_repository
 from waggle.git.pack import compute_object_id
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
-from waggle.workqueue.bisection import Culprit, TreeToTest, find_base_index, find_next_bisect_step
-from waggle.workqueue.branch import Branch, build_branches
-from waggle.workqueue.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
-from waggle.workqueue.scheduler import (
+from waggle.workqueue.integration.bisection import (
+    Culprit,
+    TreeToTest,
+    find_base_index,
+    find_next_bisect_step,
+)
+from waggle.workqueue.integration.branch import Branch, build_branches
+from waggle.workqueue.integration.model import (
+    Attempt,
+    ClaimHolder,
+    QueuedCandidate,
+    QueuedTask,
+    QueueState,
+)
+from waggle.workqueue.scheduling.scheduler import (
     ScheduledTask,
     compute_task_states,
     get_dependency_candidates,

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from waggle.agents.acp import build_acp_command
-from waggle.agents.transcript_parser import TranscriptReader
+from waggle.agents.clients.acp import build_acp_command
+from waggle.agents.clients.transcript_parser import TranscriptReader
 
 AGENT = """
 import json, sys

@@ -20,7 +20,7 @@ from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import Service, Services
 from waggle.system import create_runtime
 from waggle.testrunner.ecosystems.servers import find_addresses
-from waggle.workqueue.policy import parse_policy
+from waggle.workqueue.settings.policy import parse_policy
 
 URL = "DATABASE_URL=postgres://shop:hunter2@localhost:{port}/store"
 

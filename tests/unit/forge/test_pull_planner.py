@@ -19,7 +19,7 @@ from waggle.forge.pull_model import (
 )
 from waggle.forge.pull_planner import plan_pulls
 from waggle.state.forge_entries import FeedbackSource, ForgeFeedback, ForgePull
-from waggle.workqueue.forge_settings import ForgeSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 SETTINGS = ForgeSettings(kind="gitea", url="https://forge.test", repository="a/b")
 BRANCH = "waggle/issue-1"

@@ -32,8 +32,8 @@ from waggle.forge.model import ReviewComment
 from waggle.forge.pull_actions import OpenPullRequest, PushBranch
 from waggle.forge.pull_stage import plan_pull_requests
 from waggle.ranking.verdicts import Verdict
-from waggle.workqueue.forge_state import REVISION_FAILURES_MAX
-from waggle.workqueue.landing import HookRejectedError
+from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
+from waggle.workqueue.landing.landing import HookRejectedError
 
 
 @pytest.fixture

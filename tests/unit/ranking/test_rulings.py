@@ -23,7 +23,7 @@ from waggle.commands.worker import pause
 from waggle.ranking import rulings
 from waggle.space import LocalSpace
 from waggle.state import pauses
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 
 def make_operator_context(world: World, name: str, **environ: str) -> Context:

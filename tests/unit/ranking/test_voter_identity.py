@@ -17,7 +17,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import TaskAdd
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 RACE = Agent(name="waggle-race")
 CLAUDE, CODEX = Agent(name="claude", model="m"), Agent(name="codex")

@@ -14,7 +14,7 @@ from waggle.commands.service_detection import propose_services
 from waggle.commands.test_detection import propose_test_settings
 from waggle.sandbox.service_spec import Service, TrySettings
 from waggle.system import create_runtime
-from waggle.workqueue.policy import WorkPolicy, parse_policy
+from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
 
 HIDDEN = "hunter2"
 WORKFLOW = ".github/workflows/ci.yml"

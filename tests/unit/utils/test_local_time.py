@@ -8,7 +8,7 @@ import pytest
 
 from waggle.commands.worker.cost import _parse_since
 from waggle.commands.worker.work import _parse_until
-from waggle.workqueue.worker_factory import _get_last_noon_ms
+from waggle.workqueue.workers.worker_factory import _get_last_noon_ms
 
 SetZone = Callable[[str], object]
 BERLIN = "CET-1CEST,M3.5.0,M10.5.0/3"

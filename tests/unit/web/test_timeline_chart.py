@@ -7,8 +7,8 @@ from typing import Any
 
 from tests.conftest import START_MS
 
-from waggle.agents.event_log import LoggedEvent
-from waggle.agents.timeline import build_timeline
+from waggle.agents.races.event_log import LoggedEvent
+from waggle.agents.races.timeline import build_timeline
 from waggle.web import timeline_chart
 
 

@@ -7,15 +7,15 @@ import pytest
 from waggle.merge.tree_merge import NewCommit
 from waggle.ranking.verdicts import NAMES_MAX, Verdict
 from waggle.state.branch import Blame, TreeTestResult
-from waggle.workqueue.blame import list_unreviewed_skips
-from waggle.workqueue.branch import Branch, BranchCommit
-from waggle.workqueue.gate import UNBATCHED_RUNS, Urgency, assess_urgency
-from waggle.workqueue.loader import resolve_disagreements
-from waggle.workqueue.model import Attempt, QueuedCandidate, QueuedTask, QueueState
-from waggle.workqueue.scheduler import are_tasks_entangled, compute_task_states
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.target import Target
-from waggle.workqueue.worker_setup import WorkerOptions
+from waggle.workqueue.integration.blame import list_unreviewed_skips
+from waggle.workqueue.integration.branch import Branch, BranchCommit
+from waggle.workqueue.integration.loader import resolve_disagreements
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.scheduling.scheduler import are_tasks_entangled, compute_task_states
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.branch_gate import UNBATCHED_RUNS, Urgency, assess_urgency
+from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 SKIPPED = "tests/test_app.py::test_total"
 RUN_MS = 1_800_000

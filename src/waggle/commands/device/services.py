@@ -15,7 +15,7 @@ from waggle.sandbox.service_spec import Services
 from waggle.sandbox.services import host
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, sanitize_line
-from waggle.workqueue.target import find_commit
+from waggle.workqueue.integration.target import find_commit
 
 _RACE_REFUSAL = "only the user can allow commands to run outside the sandbox"
 

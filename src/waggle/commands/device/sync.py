@@ -34,7 +34,7 @@ from waggle.utils.text import (
 )
 
 if TYPE_CHECKING:
-    from waggle.workqueue.snapshot import Snapshot
+    from waggle.workqueue.scheduling.snapshot import Snapshot
 
 UNPUSHED_HINT = (
     "To publish those commits, run `git push` or `waggle sync --unpushed`. This is the user's "
@@ -175,7 +175,7 @@ def _refresh_integration_branch(context: Context) -> None:
     has_settings = os.path.exists(os.path.join(context.repository.store_dir, "work.json"))
     if not (has_settings or has_worker_candidates(context.space.refresh_view())):
         return
-    from waggle.workqueue.idle_refresh import refresh_unless_current
+    from waggle.workqueue.workers.idle_refresh import refresh_unless_current
 
     def refresh() -> Snapshot:
         from waggle.commands.landing.land import refresh_queue_snapshot  # slow to import
@@ -255,7 +255,7 @@ def _sync_space(
     admitted, held_back = space.count_accepted_and_unaccepted()
     duplicates = []
     if len(admitted) > 1:
-        from waggle.workqueue.duplicate_tasks import remove_duplicate_tasks
+        from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, context.agent)
     return msgspec.structs.replace(sent, admitted=admitted, held_back=held_back, doubles=duplicates)
@@ -308,7 +308,7 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
         yield f"not sent: {format_withheld_candidates(result.waiting)}"
         yield f"  {UNPUSHED_HINT}"
     if result.doubles:
-        from waggle.workqueue.duplicate_tasks import describe_removed_duplicates
+        from waggle.workqueue.integration.duplicate_tasks import describe_removed_duplicates
 
         yield describe_removed_duplicates(result.doubles)
     if result.large is not None:

@@ -17,8 +17,8 @@ from waggle.errors import WaggleError
 from waggle.utils.files import decode_text, open_atomic_write
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
-from waggle.workqueue import policy
-from waggle.workqueue.forge_settings import (
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.forge_settings import (
     NEEDS_HUMAN_LABEL,
     REQUIRED_SETTINGS,
     ForgeKind,
@@ -27,7 +27,7 @@ from waggle.workqueue.forge_settings import (
     find_invalid_setting,
     is_repository_name,
 )
-from waggle.workqueue.policy import POLICY_FILE
+from waggle.workqueue.settings.policy import POLICY_FILE
 
 _TASK_LABEL_STYLE = ("#f5b301", "An agent works on this issue")
 _NEEDS_HUMAN_LABEL_STYLE = ("#d93f0b", "waggle has stopped and needs a person")

@@ -6,9 +6,9 @@ from waggle.commands.context import Context
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced, RoundOptions
 from waggle.errors import WaggleError
-from waggle.workqueue.target import WorkSettings
-from waggle.workqueue.worker_factory import WorkerFactory
-from waggle.workqueue.worker_setup import WorkerOptions
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.workers.worker_factory import WorkerFactory
+from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 LEASE_WAIT_S = 10.0
 """Short, because a worker that is stopped waits for its current round."""

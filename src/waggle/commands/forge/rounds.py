@@ -17,10 +17,10 @@ from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
-from waggle.workqueue import untrusted_tasks
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.landing import rewrite_with_hooks_and_signing
-from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
+from waggle.workqueue.settings.forge_settings import ForgeSettings
+from waggle.workqueue.workers import untrusted_tasks
 
 if TYPE_CHECKING:
     from waggle.forge.reconciler import Step

@@ -18,7 +18,7 @@ from waggle.commands.operation import operation, opt
 from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.utils.text import format_count, sanitize_line
-from waggle.workqueue.forge_settings import ForgeSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 LEASE_WAIT_S = 60.0
 

@@ -15,7 +15,10 @@ from waggle.sync.git_sync import GitSync, Report, publish_withheld_commits
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.sync.send_check import get_hidden_replicas
-from waggle.workqueue.duplicate_tasks import describe_removed_duplicates, remove_duplicate_tasks
+from waggle.workqueue.integration.duplicate_tasks import (
+    describe_removed_duplicates,
+    remove_duplicate_tasks,
+)
 
 TIMEOUT_S = 120.0
 LOCAL_POLL_INTERVAL_S = 2.0

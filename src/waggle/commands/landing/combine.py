@@ -7,8 +7,8 @@ import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
-from waggle.agents.judging import Origin, judge_candidate, record_judgement
-from waggle.agents.publish import Claims, publish_commit
+from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
+from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.results import lookup
@@ -21,7 +21,7 @@ from waggle.ranking.ballot import Standing
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import commits, run_dirs
 
 

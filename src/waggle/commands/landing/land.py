@@ -30,18 +30,19 @@ from waggle.testrunner.settings import Excuses
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
-from waggle.workqueue import landing_plan, saved_settings, status_cache
-from waggle.workqueue.git_policy import requires_signature
-from waggle.workqueue.landing import land_commits, rewrite_with_hooks_and_signing
-from waggle.workqueue.model import BranchPrefix
-from waggle.workqueue.pull_request_branch import (
+from waggle.workqueue.integration.model import BranchPrefix
+from waggle.workqueue.integration.target import Target, WorkSettings, describe_rename
+from waggle.workqueue.landing import landing_plan, saved_settings
+from waggle.workqueue.landing.landing import land_commits, rewrite_with_hooks_and_signing
+from waggle.workqueue.landing.pull_request_branch import (
     require_overwritable_branch,
     require_valid_branch_name,
     update_and_push_branch,
 )
-from waggle.workqueue.pull_request_text import build_pull_request_text, summarize_tests
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.target import Target, WorkSettings, describe_rename
+from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
+from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.worktree import commits
 
 

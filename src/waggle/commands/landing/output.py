@@ -25,8 +25,8 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue.snapshot import Snapshot
-from waggle.workqueue.status_cache import select_races_outside_queue
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
 SHOWN_MAX = 10
 STATES = ("failed", "needs_input", "review", "running", "ready", "waiting", "done", "dropped")

@@ -15,8 +15,8 @@ from waggle.space import Draft
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
-from waggle.workqueue.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.target import WorkSettings
+from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.target import WorkSettings
 
 
 def build_tests(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.agents.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
+from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.sandbox.services.host import stop_abandoned_services

@@ -12,12 +12,12 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents import orchestration
-from waggle.agents.event_log import wrap_with_event_log
-from waggle.agents.hidden_tests import HiddenTests, resolve_hidden_tests_dir
-from waggle.agents.race import Race
-from waggle.agents.run_context import RaceOptions
-from waggle.agents.submission import Publish
+from waggle.agents.races import orchestration
+from waggle.agents.races.event_log import wrap_with_event_log
+from waggle.agents.races.race import Race
+from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
+from waggle.agents.runs.run_context import RaceOptions
+from waggle.agents.runs.submission import Publish
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.race.broker_launcher import BrokerLauncher
@@ -27,7 +27,7 @@ from waggle.sandbox.backend import describe_isolation
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.testrunner.runner import TestEnvironment
-from waggle.workqueue.test_config import TestConfig, TestOptions
+from waggle.workqueue.settings.test_config import TestConfig, TestOptions
 
 
 class RaceEnvironment(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from waggle.agents.events import format_run_status
-from waggle.agents.race import Failure
+from waggle.agents.races.race import Failure
 from waggle.commands.results.output import (
     CandidateShape,
     Choice,

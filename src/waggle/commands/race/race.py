@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import acp, clients
-from waggle.agents.orchestration import get_race_dir
-from waggle.agents.race import Race
+from waggle.agents.clients import acp, clients
+from waggle.agents.races.orchestration import get_race_dir
+from waggle.agents.races.race import Race
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
@@ -44,9 +44,9 @@ from waggle.testrunner.baselines import has_baseline
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.untested import describe_untested_parts
-from waggle.workqueue import leaderboard
-from waggle.workqueue.target import WorkSettings
-from waggle.workqueue.test_config import TestOptions
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.settings.test_config import TestOptions
 from waggle.worktree import run_dirs
 from waggle.worktree.diff import format_change_size
 

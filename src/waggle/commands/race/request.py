@@ -13,9 +13,11 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import client_sandbox, clients, prompts, race_status, run_planning
-from waggle.agents.conversation import SILENCE_TIMEOUT_S
-from waggle.agents.run_context import CHAIN_BYTES_MAX
+from waggle.agents.clients import clients
+from waggle.agents.races import race_status, run_planning
+from waggle.agents.runs import client_sandbox, prompts
+from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
@@ -43,9 +45,9 @@ from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
 from waggle.testrunner import baselines
 from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
-from waggle.workqueue import leaderboard
-from waggle.workqueue.policy import SECONDS_MAX
-from waggle.workqueue.test_config import TestOptions
+from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.settings.policy import SECONDS_MAX
+from waggle.workqueue.settings.test_config import TestOptions
 from waggle.worktree import commits
 
 

@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.agents import race_status, stop_requests
+from waggle.agents.races import race_status, stop_requests
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError

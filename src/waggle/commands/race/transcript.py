@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Annotated
 
-from waggle.agents import clients
-from waggle.agents.event_log import read_events
-from waggle.agents.timeline import build_timeline
-from waggle.agents.transcript_render import (
+from waggle.agents.clients import clients
+from waggle.agents.clients.transcript_render import (
     Passage,
     PassageKind,
     parse_passages,
     select_transcript_page,
 )
+from waggle.agents.races.event_log import read_events
+from waggle.agents.races.timeline import build_timeline
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError

@@ -33,7 +33,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.apply import apply_change
 from waggle.worktree.commits import to_display_path

@@ -36,10 +36,10 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 
 if TYPE_CHECKING:
-    from waggle.workqueue.snapshot import Snapshot
+    from waggle.workqueue.scheduling.snapshot import Snapshot
 
 TITLE_BYTES_MAX = 120
 

@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
-from waggle.agents import judging
+from waggle.agents.reviews import judging
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
@@ -24,7 +24,7 @@ from waggle.testrunner.runner import TestRun
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import run_dirs
 
 

@@ -38,7 +38,7 @@ from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, quote_untrusted, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree.diff import Obeyed, find_sensitive_files_in_commit
 
 if TYPE_CHECKING:

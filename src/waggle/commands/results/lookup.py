@@ -5,7 +5,7 @@ from __future__ import annotations
 from waggle.commands.context import Context
 from waggle.ranking import candidates
 from waggle.ranking.ballot import Standing
-from waggle.workqueue.leaderboard import load_ballot
+from waggle.workqueue.scheduling.leaderboard import load_ballot
 
 
 def load_candidate(context: Context, name: str, task: str | None = None) -> Standing:

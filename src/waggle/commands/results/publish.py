@@ -8,14 +8,14 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.agents.publish import (
+from waggle.agents.reviews.task_changes import isolate_task_changes
+from waggle.agents.runs.publish import (
     CandidateOrigin,
     Claims,
     hash_content,
     publish_commit,
     publish_content,
 )
-from waggle.agents.task_changes import isolate_task_changes
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.commands.results import lookup
@@ -30,7 +30,7 @@ from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import commits
 
 OwnTaskArg = Annotated[

@@ -11,9 +11,10 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.agents import prompts, run_planning
-from waggle.agents.judge import ask_judge
-from waggle.agents.judging import ENVIRONMENTS_DIR
+from waggle.agents.races import run_planning
+from waggle.agents.reviews.judge import ask_judge
+from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
+from waggle.agents.runs import prompts
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
 from waggle.commands.results import last_shown, lookup
@@ -30,7 +31,7 @@ from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import run_dirs
 
 MAX_VALUES_SHOWN = 9

@@ -13,7 +13,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, format_count, shorten_id
-from waggle.workqueue.status_cache import CachedTask
+from waggle.workqueue.scheduling.status_cache import CachedTask
 from waggle.worktree import commits
 from waggle.worktree.diff import split_patch_by_file
 

@@ -31,7 +31,8 @@ from waggle.testrunner.environments import EnvironmentCache
 from waggle.utils.model import Model
 from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id
-from waggle.workqueue import leaderboard, policy
+from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.settings import policy
 
 BROWSER_WARNING = "page runs in your browser, outside the sandbox, and can call your own back end"
 

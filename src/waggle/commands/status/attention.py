@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Literal
 
-from waggle.agents.race_status import is_race_running
+from waggle.agents.races.race_status import is_race_running
 from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
@@ -35,7 +35,7 @@ from waggle.testrunner.differential import OpenQuestion
 from waggle.utils.files import read_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, format_truncated_list, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",

@@ -57,7 +57,7 @@ from waggle.sync.replication_status import (
 )
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 COLUMNS = 80
 ROWS_MAX = 3

@@ -211,7 +211,7 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
 )
 def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     """Add a task for agents to work on."""
-    from waggle.agents import prompts
+    from waggle.agents.runs import prompts
 
     prompt = context.expand_file_argument(request.prompt or "")
     body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
@@ -358,7 +358,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
             "an agent in a race cannot remove the review requirement; nothing was changed",
             "Keep the requirement. The operator can approve the candidate or edit the task.",
         )
-    from waggle.agents import prompts
+    from waggle.agents.runs import prompts
 
     task, prompt = (
         context.resolve_task(request.task).id,

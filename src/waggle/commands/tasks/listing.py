@@ -28,7 +28,7 @@ from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue import status_cache
+from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
     from waggle.ranking.ballot import Standing

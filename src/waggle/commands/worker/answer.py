@@ -7,8 +7,9 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents import clients, race_status, resume, run_planning
-from waggle.agents.attempt import build_agent_identity
+from waggle.agents.clients import clients
+from waggle.agents.races import race_status, resume, run_planning
+from waggle.agents.runs.attempt import build_agent_identity
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
 from waggle.commands.race.launch import run_race_slots
@@ -39,7 +40,7 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 
 
 class ResumedRun(Model, frozen=True, kw_only=True):

@@ -10,8 +10,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import clients
-from waggle.agents.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.clients import clients
+from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.commands.context import Context
 from waggle.commands.operation import opt
 from waggle.commands.race.broker_launcher import BrokerLauncher
@@ -30,10 +30,11 @@ from waggle.commands.test_config import collect_test_options, resolve_test_confi
 from waggle.errors import WaggleError
 from waggle.sandbox.base import require_on_path
 from waggle.testrunner.runner import TestEnvironment
-from waggle.workqueue import budget, policy
-from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
-from waggle.workqueue.target import WorkSettings
-from waggle.workqueue.worker_factory import WorkerArguments, WorkerFactory
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.scheduling import budget
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
 
 HEALTH_TIMEOUT_S = 1800.0
 """The default of `--health-timeout`. Setup and baseline tests must fit into it."""

@@ -13,9 +13,9 @@ from waggle.commands.landing.background_sync import TIMEOUT_S, send_own_log
 from waggle.errors import WaggleError
 from waggle.state.retirement import retire_own_device
 from waggle.state.runs import list_worker_runs
-from waggle.workqueue.shutdown import Shutdown
-from waggle.workqueue.worker import Worker
-from waggle.workqueue.worker_setup import WorkerSummary
+from waggle.workqueue.workers.shutdown import Shutdown
+from waggle.workqueue.workers.worker import Worker
+from waggle.workqueue.workers.worker_setup import WorkerSummary
 
 EARLY_SEND_TIMEOUT_S = 7.0
 """How long a worker that ends before its main loop waits for each request to the remote."""

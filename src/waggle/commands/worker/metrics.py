@@ -9,7 +9,7 @@ from typing import get_args
 
 from waggle.agents.events import Event
 from waggle.state.runs import EndStatus
-from waggle.workqueue.scheduler import TaskState
+from waggle.workqueue.scheduling.scheduler import TaskState
 
 
 class WorkerMetrics:

@@ -18,7 +18,7 @@ from waggle.commands.worker.notifier import (
 )
 from waggle.errors import WaggleError
 from waggle.utils.text import sanitize_line
-from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.scheduling.snapshot import Snapshot
 
 INTERRUPTED_NOTIFY_WAIT_S = 2.0
 """How long a stopped worker waits for its notifications, since it will soon be killed."""

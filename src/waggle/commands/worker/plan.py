@@ -13,8 +13,9 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import clients, run_planning
-from waggle.agents.query import ANSWER_BYTES_MAX, ClientAnswer, query_agent
+from waggle.agents.clients import clients
+from waggle.agents.races import run_planning
+from waggle.agents.runs.query import ANSWER_BYTES_MAX, ClientAnswer, query_agent
 from waggle.commands import allow_list, sandbox_options
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.init import ensure_store

@@ -10,7 +10,8 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents import clients, feedback, race_status, run_planning, stop_requests
+from waggle.agents.clients import clients
+from waggle.agents.races import feedback, race_status, run_planning, stop_requests
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.race.launch import run_race_slots
@@ -33,7 +34,7 @@ from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue import leaderboard
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, format_change_size
 

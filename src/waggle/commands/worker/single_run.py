@@ -7,10 +7,10 @@ import os
 
 from msgspec.structs import replace
 
-from waggle.agents.attempt import build_agent_identity
-from waggle.agents.orchestration import get_race_dir
-from waggle.agents.race_status import IN_PROGRESS_MARKER
-from waggle.agents.submission import Publish
+from waggle.agents.races.orchestration import get_race_dir
+from waggle.agents.races.race_status import IN_PROGRESS_MARKER
+from waggle.agents.runs.attempt import build_agent_identity
+from waggle.agents.runs.submission import Publish
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
 from waggle.commands.race.launch import RaceEnvironment, build_race_environment, run_race
@@ -25,12 +25,12 @@ from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.tasks import Task
-from waggle.workqueue import policy
-from waggle.workqueue.branch_tests import QueueTests
-from waggle.workqueue.delivery import Delivery, DeliveryContext, ReviewPolicy
-from waggle.workqueue.loader import load_queue_state
-from waggle.workqueue.model import AttemptPlan
-from waggle.workqueue.test_config import TestConfig
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.test_config import TestConfig
+from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, ReviewPolicy
 
 
 def run_single_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:

@@ -28,8 +28,8 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue import status_cache
-from waggle.workqueue.status_cache import CachedStatus, CachedTask
+from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 DAY_MS = 24 * 3600 * 1000
 ROWS_MAX = 3

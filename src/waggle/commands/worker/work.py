@@ -11,8 +11,8 @@ from typing import TypedDict
 
 import msgspec
 
-from waggle.agents.event_log import wrap_with_event_log
 from waggle.agents.events import Event
+from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.commands import allow_list, forge_config
 from waggle.commands.context import Context
 from waggle.commands.forge.poller import ForgePoller
@@ -40,13 +40,14 @@ from waggle.state.tasks import find_task
 from waggle.utils.local_time import find_next_time, list_instants
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
-from waggle.workqueue import policy, target
-from waggle.workqueue.attempts import LEASE_S
-from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
-from waggle.workqueue.shutdown import Shutdown
-from waggle.workqueue.worker import Worker
-from waggle.workqueue.worker_factory import WorkerFactory
-from waggle.workqueue.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
+from waggle.workqueue.integration import target
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.workers.shutdown import Shutdown
+from waggle.workqueue.workers.task_runner import LEASE_S
+from waggle.workqueue.workers.worker import Worker
+from waggle.workqueue.workers.worker_factory import WorkerFactory
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
 from waggle.worktree.commits import open_common_git
 
 NO_END_MS = 2**53

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from waggle.commands.forge.init import write_forge_table
-from waggle.workqueue.forge_settings import ForgeSettings
-from waggle.workqueue.policy import parse_policy
+from waggle.workqueue.settings.forge_settings import ForgeSettings
+from waggle.workqueue.settings.policy import parse_policy
 
 SETTINGS = ForgeSettings(kind="github", url="https://github.com", repository="acme/shop")
 

@@ -9,9 +9,9 @@ import pytest
 from msgspec import structs
 from tests.conftest import World
 
-from waggle.agents import clients
 from waggle.agents.client_config.discovery import Project, discover_client_config
 from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
+from waggle.agents.clients import clients
 from waggle.api.methods import build_request
 from waggle.commands.operation import load_command
 from waggle.sandbox.host_settings import HostSettings
@@ -19,7 +19,7 @@ from waggle.sandbox.network.hosts import AllowList, Destination
 from waggle.sandbox.network.proxy_env import point_env_at_proxy
 from waggle.sandbox.network.registries import find_mirror_rules
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.workqueue.policy import add_allowed_hosts
+from waggle.workqueue.settings.policy import add_allowed_hosts
 
 
 def write_files(root: Path, files: dict[str, str]) -> None:

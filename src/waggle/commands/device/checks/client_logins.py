@@ -7,9 +7,9 @@ import os
 import shutil
 import tempfile
 
-from waggle.agents import clients
 from waggle.agents.client_config.homes import CLIENT_HOMES
-from waggle.agents.client_sandbox import create_login_manager, wrap_client_command
+from waggle.agents.clients import clients
+from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.commands.context import Context
 from waggle.commands.device.checks.findings import (
     Diagnoses,

@@ -9,7 +9,7 @@ from waggle.commands.context import Context
 from waggle.commands.device.checks.findings import Diagnoses, make_ok, make_warning
 from waggle.errors import WaggleError
 from waggle.forge.errors import make_missing_label_error
-from waggle.workqueue.forge_settings import ForgeSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 
 def check_forge(context: Context) -> Diagnoses:

@@ -31,7 +31,7 @@ from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.utils.text import format_test_names
-from waggle.workqueue import policy
+from waggle.workqueue.settings import policy
 from waggle.worktree import commits, run_dirs
 
 CODE = "sandbox-tests"

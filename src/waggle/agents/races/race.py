@@ -1,0 +1,517 @@
+"""Races: run several agents on one task, and save and test every candidate.
+
+A race does whatever the log shows to be missing: runs that have not ended and candidates that lack
+checks. Resuming after a crash is therefore the same as running it again, and finished work is not
+repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable, Collection
+from typing import Any
+
+import msgspec
+
+from waggle.agents.clients import clients
+from waggle.agents.events import Event, EventName
+from waggle.agents.races import feedback, stop_requests
+from waggle.agents.races.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
+from waggle.agents.reviews import judging
+from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
+from waggle.agents.runs import uncaptured_files
+from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.client_sandbox import create_login_manager
+from waggle.agents.runs.run_context import BrokerPool, RaceContext, RaceOptions
+from waggle.agents.runs.submission import Publish
+from waggle.errors import WaggleError
+from waggle.ranking import candidates
+from waggle.sandbox import process, withheld
+from waggle.sandbox.service_spec import ServiceError
+from waggle.space import LocalSpace
+from waggle.state.runs import Run, list_runs
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.testrunner import baselines, differential, runner
+from waggle.testrunner.baseline_check import check_baseline
+from waggle.testrunner.cross_tests import BroughtTest, CrossTests
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.runner import TestEnvironment, TestPlan
+from waggle.testrunner.settings import TestSettings
+from waggle.testrunner.suite_runner import SuiteRunner, clean_up_killed_runs
+from waggle.testrunner.untested import describe_untested_parts
+from waggle.utils.files import write_private_file
+from waggle.utils.model import Model
+from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_test_names, shorten_id
+from waggle.worktree import change_monitor, legacy_layout, run_dirs
+
+Listener = Callable[[Event], None]
+
+
+class Failure(Model, frozen=True, kw_only=True):
+    """A test command that a candidate failed."""
+
+    agent: str
+    command: str
+    output: str
+    """The last lines of the output."""
+    log: str
+    """The path of the full output."""
+    failing: tuple[str, ...] = ()
+    """The failing tests, if the runner names them."""
+    lacks: str | None = None
+    """What is missing on this machine and how to provide it.
+
+    The baseline may not have revealed this, if the command exited before it needed that dependency.
+    """
+
+
+class Race:
+    """A race that runs on this machine."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        task: Task,
+        options: RaceOptions,
+        test_env: TestEnvironment,
+        settings: TestSettings,
+        brokers: BrokerPool,
+        on_event: Listener,
+        hidden_tests: HiddenTests | None = None,
+    ) -> None:
+        self.space = space
+        self.task = task
+        self.options = options
+        self.test_env = test_env
+        self.settings = settings
+        self.brokers = brokers
+        self.on_event = on_event
+        self.hidden_tests = hidden_tests
+        self.only_slots: Collection[int] = ()
+        """The slots of the runs to execute. If empty, all runs are executed."""
+        self.publish: Callable[[Run], Publish] | None = None
+        """Returns the function that tests and publishes a run's candidate, if the race does not."""
+        self.log_dir = space.get_run_path(task.id)
+        self.unfinished: list[WaggleError] = []
+        """The errors that kept runs from finishing. They do not affect the other runs."""
+        self.failures: list[Failure] = []
+        self.distinguishing_tests: list[BroughtTest] = []
+        """Tests added by candidates that distinguish otherwise equal candidates."""
+        self.kept_dirs: dict[str, str] = {}
+        """The run directories that are kept, with the reason for each."""
+        self._attempts: dict[int, AttemptRunner] = {}
+        """The active attempts by slot. A job in `_jobs` covers a run and its tests."""
+        self._jobs: dict[int, asyncio.Task[None]] = {}
+        self._stopped_slots = set[int]()
+        """The slots of runs that were stopped permanently before their agents started."""
+        self._logins = create_login_manager(test_env)
+        self._job_semaphore = asyncio.Semaphore(options.jobs)
+        self._test_semaphore = asyncio.Semaphore(os.cpu_count() or 1)
+        """Limits concurrent test runs, which would exceed their time limits on a busy CPU."""
+        self._baseline_provisioned = asyncio.Event()
+        """Set once the baseline has its checkout, or needs none."""
+        self._environments = EnvironmentCache(
+            test_env,
+            settings.setup,
+            os.path.join(options.directory, judging.ENVIRONMENTS_DIR),
+            self.log_dir,
+            lambda message: self._emit("set_up", command=message.removeprefix("running ")),
+        )
+        self._suite = SuiteRunner(space, self._environments, settings, options.directory)
+        self._suite.race_task = task.id
+
+    async def run(self) -> list[str]:
+        """Run whatever is missing, and return what changed in the user's repository meanwhile.
+
+        Raises `busy`, without changing anything, if the race is already running. Raises `failed` if
+        setup fails and `environment` if the tests cannot run here; in both cases no agent has
+        started.
+        """
+        with lock_race(self.space, self.task.id):
+            marker_path = self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER)
+            was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
+            await asyncio.to_thread(write_private_file, marker_path, "")
+            # Discard requests that were meant for an earlier race.
+            stop_requests.pop_pending_requests(self.space, self.task.id)
+            request_task = asyncio.create_task(
+                self._serve_stop_and_start_requests(asyncio.current_task())
+            )
+            try:
+                before = await self._snapshot_repository()
+                await self._run_all()
+            finally:
+                request_task.cancel()
+                await asyncio.wait({request_task})
+            if not (self.only_slots and was_killed):  # otherwise other runs may still be incomplete
+                os.remove(marker_path)
+            after = await self._snapshot_repository()
+            self.space.commit_journal()
+            return change_monitor.describe_changes(before, after) if before and after else []
+
+    async def _run_all(self) -> None:
+        await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
+        if self.hidden_tests is not None:
+            save_hidden_tests(self.space, self.task.id, self.hidden_tests)
+        if self.publish is None:  # otherwise the caller has prepared the environment
+            self.test_env = await self._prepare_base_environment()
+        if len(self.task.body.tests) == 1:
+            directory = os.path.join(self.options.directory, "shared")
+            self.test_env = await runner.add_shared_checkout(
+                self.test_env, self.task.body.base or "", directory
+            )
+            self._environments.base_env = msgspec.structs.replace(
+                self._environments.base_env, shared_checkout=self.test_env.shared_checkout
+            )
+        self._baseline_task = asyncio.create_task(self._run_baseline())
+        self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
+        finished = asyncio.Event()
+        login_task = asyncio.create_task(self._logins.sync_periodically(finished))
+        try:
+            async with asyncio.TaskGroup() as self._group:
+                for run in list_runs(self.space.refresh_view(), self.task.id, self.space.replica):
+                    if not self.only_slots or run.slot in self.only_slots:
+                        self._schedule_run(run)
+            await self._baseline_task
+            await self._cross_test_tied_candidates()
+        finally:
+            finished.set()
+            self._baseline_task.cancel()
+            await asyncio.wait({self._baseline_task, login_task})
+
+    async def _snapshot_repository(self) -> change_monitor.RepositorySnapshot | None:
+        """Return a snapshot of the user's repository if agents can write to it, otherwise None.
+
+        Also return None if it changes too quickly to scan. A build or server of the user's that
+        writes to it must not make the race fail.
+        """
+        if self.test_env.sandbox.capabilities.confines_writes:
+            return None
+        try:
+            return await asyncio.to_thread(change_monitor.take_snapshot, self.space.repository)
+        except (WaggleError, OSError):  # the repository changed during the scan
+            return None
+
+    # --- Before any agent starts -----------------------------------------------------------------
+
+    async def _prepare_base_environment(self) -> TestEnvironment:
+        """Return the base's environment, which agents get and most candidates are tested in."""
+        try:
+            return await self._environments.prepare(self.task.body.base or "")
+        except SetupError as error:
+            self._emit("output", message=read_last_lines(error.log), log=error.log)
+            message = error.message.partition(":\n")[0]
+            raise WaggleError(
+                "failed",
+                f"{message}; no agent was started",
+                error.next_step
+                if error.blocker
+                else f"Read the output in {error.log}, fix --setup, and run the race again.",
+            ) from error
+
+    async def _run_baseline(self) -> None:
+        """Run the tests on the base, and raise `environment` if they cannot run here.
+
+        Failing tests are expected: fixing them is the point of a race.
+        """
+        space, body, suite = self.space, self.task.body, self._suite
+        base, logs = body.base or "", f"{self.log_dir}/base"
+        if self.publish is None:
+            await suite.require_working_services(base)
+        if self.publish is not None or baselines.load_current_baseline(space, self.task.id):
+            return
+        if not body.tests:
+            baselines.save_baseline(space, self.task.id, [])
+            return
+        self._emit("rehearsal", message="Running baseline tests...")
+        tested = await suite.run_baseline(base, lambda _: self._baseline_provisioned.set(), logs)
+        checked = await check_baseline(suite, base, excuses_failures=False)
+        warnings, test_runs = list(checked.warnings), checked.tested.test_runs
+        if hidden := judging.build_hidden_suite(suite, self.task):
+            hidden_logs = f"{logs}{judging.HIDDEN_LOG_SUFFIX}"
+            test_runs += (await hidden.run_baseline(base, logs=hidden_logs)).test_runs
+        is_empty = any(runner.parse_run_output(run).found_no_tests for run in tested.test_runs)
+        if not tested.suite.failing and not is_empty:
+            warnings.append(
+                "the tests already pass without any change, so they can only show what an agent "
+                "breaks"
+            )
+        for warning in warnings:
+            self._emit("warning", message=warning)
+        baselines.save_baseline(space, self.task.id, test_runs)
+        for part in await asyncio.to_thread(
+            describe_untested_parts, self.space, self.task.id, body.base or ""
+        ):
+            self._emit(
+                "warning", message=f"no test covers {part}, so changes there are not verified"
+            )
+
+    # --- Runs ------------------------------------------------------------------------------------
+
+    def _schedule_run(self, run: Run) -> None:
+        job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
+        self._jobs[run.slot] = self._group.create_task(job)
+
+    async def _serve_stop_and_start_requests(self, race: asyncio.Task[Any] | None) -> None:
+        """Handle requests from other processes to stop a run or the race, or to start a new run."""
+        while True:
+            await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
+            for action, slot in stop_requests.pop_pending_requests(self.space, self.task.id):
+                if action == "begin":
+                    self._start_added_run(slot)
+                elif slot == stop_requests.ALL_RUNS and race is not None:
+                    race.cancel()
+                elif slot in self._attempts:
+                    await self._attempts[slot].stop()
+                else:
+                    self._stop_waiting_run(slot)
+
+    def _find_waiting_run(self, slot: int) -> Run | None:
+        """Return the run in `slot` if its agent has work left and other jobs are still active."""
+        local_runs = list_runs(self.space.refresh_view(), self.task.id, self.space.replica)
+        is_open = any(not job.done() for job in self._jobs.values())
+        return next(
+            (run for run in local_runs if is_open and run.slot == slot and run.is_pending), None
+        )
+
+    def _start_added_run(self, slot: int) -> None:
+        """Start a run that was planned after the race began, unless `only_slots` is set."""
+        run = self._find_waiting_run(slot)
+        if run is not None and slot not in self._jobs and not self.only_slots:
+            self._emit("planned", run)
+            self._schedule_run(run)
+
+    def _stop_waiting_run(self, slot: int) -> None:
+        """Finish a run that is queued or paused on a usage limit, using the work that it has."""
+        self._stopped_slots.add(slot)
+        run = self._find_waiting_run(slot)
+        if run is not None and slot in self._jobs:
+            self._jobs[slot].cancel()
+            self._schedule_run(run)
+
+    async def _execute_run(self, run: Run, *, is_stopped: bool) -> None:
+        """Execute one run. Its errors do not affect the other runs."""
+        try:
+            await self._run_agent_and_tests(run, is_stopped=is_stopped)
+        except WaggleError as error:
+            self._record_unfinished(run, error)
+
+    def _record_unfinished(self, run: Run, error: WaggleError) -> None:
+        self.unfinished.append(error)
+        self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
+
+    async def _run_agent_and_tests(self, run: Run, *, is_stopped: bool) -> None:
+        if run.is_resumable_by_race or (self.publish is not None and run.is_pending):
+            async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
+                if not await self._run_attempt(run, is_stopped=is_stopped):
+                    return
+        hidden = load_hidden_tests(self.space, self.task.id)
+        hidden_count = len(hidden.tests) if hidden else 0
+        for candidate, commit in list_untested_candidates(self.space, self.task, run, hidden_count):
+            async with self._test_semaphore, self._job_semaphore:
+                await self._test_candidate(run, candidate, commit)
+        author = f"{self.space.replica}/{run.name}"
+        if (
+            not self.task.body.tests
+            and not hidden_count
+            and self.publish is None
+            and run.base is None
+        ):
+            for candidate, commit in candidates.list_author_commits(
+                self.space.refresh_view(), self.task.id, author
+            ):
+                await self._test_candidate(run, candidate, commit)
+        async with self._job_semaphore:
+            directory = os.path.join(self.options.directory, f"ask-{run.label}")
+            await differential.rerun_answered_questions(
+                self.test_env, self.space, self.task, author, directory
+            )
+
+    async def _run_attempt(self, run: Run, *, is_stopped: bool) -> bool:
+        """Run the agent of `run` to completion, and return whether it could start."""
+        race_context = RaceContext(
+            test_env=self.test_env, brokers=self.brokers, logins=self._logins
+        )
+        prompt, earlier = feedback.build_prompt_and_earlier_work(self.space, self.task, run)
+        attempt = AttemptRunner(
+            self.space,
+            self.task,
+            run,
+            self.options,
+            race_context,
+            self.on_event,
+            prompt,
+            publish=self.publish and self.publish(run),
+            earlier=earlier,
+        )
+        attempt.is_stopped = is_stopped
+        self._attempts[run.slot] = attempt
+        try:
+            await self._migrate_legacy_run_dir(run, attempt)
+            is_new_dir = not os.path.exists(attempt.directory)  # noqa: ASYNC240 - a quick local check
+            if is_new_dir and not self.test_env.sandbox.supports_overlays:
+                # No agent starts before the baseline ends, so make their copies while it runs.
+                await self._baseline_provisioned.wait()
+            tree = await attempt.get_or_create_worktree()
+            await asyncio.wait({self._baseline_task})
+            if self._baseline_task.cancelled() or self._baseline_task.exception() is not None:
+                if is_new_dir:
+                    await asyncio.to_thread(run_dirs.remove_run_dir, attempt.directory)
+                return False
+            await attempt.execute(tree)
+            self._explain_crash(run, attempt)
+        finally:
+            del self._attempts[run.slot]
+        self.kept_dirs.pop(attempt.directory, None)
+        if attempt.keep_reason is not None:
+            self.kept_dirs[attempt.directory] = attempt.keep_reason
+        return True
+
+    def _explain_crash(self, run: Run, attempt: AttemptRunner) -> None:
+        """Name what the sandbox withheld, if a custom command crashed and complained about it."""
+        if not os.path.exists(attempt.log_path):  # the agent could not be started
+            return
+        runs = list_runs(self.space.refresh_view(), self.task.id, self.space.replica)
+        has_crashed = any(item.slot == run.slot and item.status == "crashed" for item in runs)
+        if not has_crashed or attempt.command.client:
+            return
+        suspects = withheld.find_suspects(
+            self.test_env.sandbox, "", read_last_lines(attempt.log_path)
+        )
+        is_passed = clients.build_api_key_filter(attempt.command)
+        if causes := [
+            item
+            for item in suspects
+            if item.is_cause and not is_passed(item.option.removeprefix("--env "))
+        ]:
+            self._emit("warning", run, message=". ".join(withheld.format_withheld(causes)))
+
+    async def _migrate_legacy_run_dir(self, run: Run, attempt: AttemptRunner) -> None:
+        """Take over a run directory that a killed race of an earlier version left behind."""
+        if legacy_layout.is_legacy_run_dir(attempt.directory):
+            if process.kill_orphans(attempt.pid_file):
+                self._emit(
+                    "took_over",
+                    run,
+                    message="stopped an agent that was left running by a killed race",
+                )
+            repository = self.space.repository
+            await asyncio.to_thread(
+                legacy_layout.migrate_run_dir,
+                repository,
+                attempt.directory,
+                self.task.body.base or "",
+            )
+
+    async def _test_candidate(self, run: Run, candidate: str, commit: str) -> None:
+        space, task = self.space, self.task
+        if task.body.tests or self.hidden_tests:
+            self._emit("checking", run, candidate=candidate)
+        author = f"{space.replica}/{run.name}"
+        origin = judging.load_origin(space, task, candidate, author, task.body.base or "")
+        try:
+            judgement = await judging.judge_candidate(self._suite, task, commit, origin)
+        except WaggleError:
+            raise
+        except Exception as error:  # a fault in waggle must not end the other runs
+            raise WaggleError(
+                "internal",
+                f"the candidate of {run.name} is saved, but judging it failed with {error!r}",
+                f"Judge it again with `waggle race --resume --task {shorten_id(task.id)}`.",
+            ) from error
+        key = f"race/{task.id[:16]}/check/{candidate[:16]}"
+        judging.record_judgement(space, candidate, judgement, lambda number: f"{key}/{number}")
+        for test_run in judgement.test_runs:
+            self._report_test_run(run, candidate, test_run)
+        mutation = judgement.gate.mutation
+        if mutation and mutation.test_run and mutation.fooled_tests:
+            self._add_failure(run, mutation.test_run, ())
+
+    def _report_test_run(self, run: Run, candidate: str, test_run: runner.TestRun) -> None:
+        if test_run.flaky:
+            names = format_test_names(test_run.flaky, 3, 100)
+            warning = f"ignoring flaky tests that failed and then passed: {names}"
+            self._emit("warning", run, candidate=candidate, message=warning)
+        reported, output = test_run.results, None
+        if test_run.ended.exit:
+            output = self._add_failure(run, test_run, reported.failing if reported else ()).output
+        self._emit(
+            "check",
+            run,
+            candidate=candidate,
+            command=test_run.command,
+            exit=test_run.ended.exit,
+            tests=reported.tests if reported else None,
+            fails=reported.fails if reported else None,
+            duration_ms=test_run.ended.duration_ms,
+            message=output,
+            log=test_run.log,
+        )
+
+    def _add_failure(self, run: Run, test_run: runner.TestRun, failing: tuple[str, ...]) -> Failure:
+        blocker = runner.find_run_blocker(self.test_env, test_run)
+        failure = Failure(
+            agent=run.name,
+            command=test_run.command,
+            output=read_last_lines(test_run.log),
+            log=test_run.log,
+            failing=failing,
+            lacks=f"{blocker.message}. {blocker.next_step}"
+            if blocker and blocker.is_fatal
+            else None,
+        )
+        self.failures.append(failure)
+        return failure
+
+    async def _cross_test_tied_candidates(self) -> None:
+        body = self.task.body
+        if self.publish is not None or not body.tests:
+            return
+        test_plan = TestPlan(
+            base=body.base or "",
+            commit=body.base or "",
+            tests=body.tests,
+            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
+            report_globs=self.settings.report_globs,
+            timeout_s=self.settings.timeout_s,
+        )
+        cross_tests = CrossTests(
+            space=self.space,
+            task=self.task,
+            test_env=self.test_env,
+            test_plan=test_plan,
+            directory=self.options.directory,
+            logs=self.log_dir,
+            report_progress=lambda message: self._emit("finals", message=message),
+        )
+        try:
+            self.distinguishing_tests = await cross_tests.run()
+        except ServiceError as error:
+            cause = error.message.partition(":\n")[0]
+            self._emit("warning", message=f"the candidates were not compared, because {cause}")
+
+    def remove_run_dirs(self) -> None:
+        """Remove the run directories whose work is saved, including those of a killed race.
+
+        Do nothing if any run is unfinished.
+        """
+        if not self.unfinished and os.path.isdir(self.options.directory):
+            entries = [entry.path for entry in os.scandir(self.options.directory)]
+            kept_paths = {
+                path
+                for path in entries
+                if path in self.kept_dirs or uncaptured_files.read_uncaptured_work(path)
+            }
+            for path in entries:
+                if path not in kept_paths and not os.path.basename(path).startswith("set-up"):
+                    legacy_layout.remove_path(self.space.repository, path)
+            if not kept_paths:
+                run_dirs.remove_run_dir(self.options.directory)
+
+    def _emit(self, event: EventName, run: Run | None = None, **fields: str | int | None) -> None:
+        """Emit a progress event for the whole race or for one run."""
+        if run is not None:
+            fields |= {"slot": run.slot, "agent": run.name}
+        self.on_event(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]

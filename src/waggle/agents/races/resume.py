@@ -1,0 +1,91 @@
+"""Resuming an agent after its question was answered: its prompt and its conversation."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
+from waggle.space import LocalSpace
+from waggle.state.agent_questions import (
+    AgentQuestion,
+    find_question_that_started_run,
+    list_questions,
+)
+from waggle.state.runs import Run, list_runs
+from waggle.state.tasks import Task
+from waggle.view.trust import get_trusted_replicas
+
+_ANSWER = "The answer to your question:\n\n{answer}\n\nContinue with the task."
+_BASE_MOVED = (
+    " Other changes were merged since you asked. Read files again before you edit them, and redo"
+    " any of your edits that are missing."
+)
+
+
+def build_resume_prompt_and_work(
+    space: LocalSpace, task: Task, run: Run, question: AgentQuestion, prompt: str
+) -> tuple[str, EarlierWork | None]:
+    """Return the prompt and `earlier` argument of `AttemptRunner` for a `run` after `question`.
+
+    The agent that asked resumes its conversation and gets only the answer. The returned prompt is
+    for any other agent, and for a client that has lost the conversation.
+    """
+    db = space.refresh_view()
+    questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
+    earlier = _build_earlier_work_of_asker(space, run, question)
+    return prompt + format_answers(questions), earlier if earlier.session else None
+
+
+def format_answers(questions: Iterable[AgentQuestion]) -> str:
+    """Return the answered `questions` as text to append to a prompt; "" if there are none."""
+    exchanges = [
+        f"An agent asked:\n\n{_format_blockquote(question.text)}\n\nThe operator answered:\n\n"
+        f"{question.answer}"
+        for question in questions
+        if question.answer is not None
+    ]
+    return "\n\n---\n\n" + "\n\n".join(exchanges) if exchanges else ""
+
+
+def list_questions_leading_to_run(space: LocalSpace, run: Run) -> list[tuple[Run, AgentQuestion]]:
+    """Return the runs and questions that led to `run` through `waggle answer`, oldest first."""
+    db = space.refresh_view()
+    runs_by_slot = {
+        local_run.slot: local_run for local_run in list_runs(db, run.task, space.replica)
+    }
+    chain: list[tuple[Run, AgentQuestion]] = []
+    while question := find_question_that_started_run(db, run.task, space.replica, run.slot):
+        run = runs_by_slot[question.slot]
+        chain.insert(0, (run, question))
+    return chain
+
+
+def build_earlier_work_for_race(
+    space: LocalSpace, run: Run, question: AgentQuestion, candidate: str | None, commit: str | None
+) -> EarlierWork:
+    """Return what `run` continues from in a race: `candidate` and its `commit`."""
+    return replace(
+        _build_earlier_work_of_asker(space, run, question), candidate=candidate, commit=commit
+    )
+
+
+def _build_earlier_work_of_asker(
+    space: LocalSpace, run: Run, question: AgentQuestion
+) -> EarlierWork:
+    local_runs = list_runs(space.refresh_view(), run.task, space.replica)
+    is_local = question.replica == space.replica
+    asker = next(
+        (local_run for local_run in local_runs if is_local and local_run.slot == question.slot),
+        None,
+    )
+    message = _ANSWER.format(answer=question.answer)
+    if asker is not None and asker.base != run.base:
+        message += _BASE_MOVED
+    return build_earlier_work(space, asker, run, message)
+
+
+def _format_blockquote(text: str) -> str:
+    return textwrap.indent(text, "> ", lambda _line: True)

@@ -1,0 +1,9 @@
+"""Judging a candidate, by its tests and by other agents.
+
+judging            the one function that judges a commit as a candidate for a task
+hidden_tests       tests that agents cannot see
+judge              asks an agent which of several values is correct
+reviewer           asks an agent whether a candidate solves its task
+task_changes       separates one task's changes from those of other tasks
+instruction_files  files in a candidate that a reviewer must not obey
+"""

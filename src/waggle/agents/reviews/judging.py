@@ -1,0 +1,217 @@
+"""Judge a commit as a candidate for a task. Every command that gives a verdict does it here.
+
+`judge_candidate` loads what belongs to the task itself (its own and hidden tests, the paths that it
+opens or protects, its baseline), so that no caller can leave something out.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.reviews import hidden_tests
+from waggle.agents.reviews.hidden_tests import HIDDEN_TEST_LABEL
+from waggle.agents.runs.submission import format_unfinished_reason
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.ranking.checks import MUTATED_TESTS
+from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.space import LocalSpace
+from waggle.state.agent_questions import find_question
+from waggle.state.runs import list_runs
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.store.journal import Written
+from waggle.testrunner import baselines, recording
+from waggle.testrunner.gate import (
+    GateRequest,
+    GateResult,
+    record_verdict,
+    require_runnable_tests,
+    run_gate,
+)
+from waggle.testrunner.runner import TestRun
+from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.verdict import Evidence
+from waggle.utils.ids import get_writer_replica
+from waggle.view.trust import get_trusted_replicas
+
+HIDDEN_TESTS_FAIL = "hidden tests fail"
+ENVIRONMENTS_DIR = "set-up-environments"
+"""The directory of a race in which its environments are set up."""
+HIDDEN_LOG_SUFFIX = "-kept-back"
+_HIDDEN_TESTS_MISSING = "was not run against the task's hidden tests, which this device lacks"
+
+
+class Origin(Struct, frozen=True, kw_only=True):
+    """Where a commit comes from."""
+
+    base: str
+    """The commit that its agent started from."""
+    name: str
+    """What the names of its logs start with."""
+    outcome: Evidence = Evidence()
+    """How its agent ended, and what it was asked to keep."""
+    queue_target: str | None = None
+    """The target's commit below `base` if it is for the queue, which tests its branch later."""
+
+
+class CheckRuns(Struct, frozen=True):
+    """Test runs as they are recorded, one for each command."""
+
+    test_runs: tuple[TestRun, ...] = ()
+    baseline_notes: str = ""
+    """The name of the notes that hold their baseline."""
+
+
+class Judgement(Struct, frozen=True, kw_only=True):
+    """A verdict, with the test runs that are recorded for it."""
+
+    gate: GateResult
+    visible: CheckRuns
+    """Outside the queue these have the base's tests, so that candidates can be compared."""
+    hidden: CheckRuns
+
+    @property
+    def verdict(self) -> Verdict:
+        return self.gate.verdict
+
+    @property
+    def test_runs(self) -> tuple[TestRun, ...]:
+        """All runs, in the order of their checks."""
+        return self.visible.test_runs + self.hidden.test_runs
+
+
+def load_origin(space: LocalSpace, task: Task, candidate: str, author: str, base: str) -> Origin:
+    """Return the origin of a published `candidate` as the log records it."""
+    db, replica = space.refresh_view(), get_writer_replica(author)
+    outcome = Evidence()
+    for run in list_runs(db, task.id, replica):
+        if run.candidate == candidate:
+            question = find_question(db, task.id, replica, run.slot)
+            outcome = Evidence(
+                question=question.text if question else "",
+                unfinished=format_unfinished_reason(run.status, run.exit),
+            )
+    earlier = read_verdicts(db, [candidate], get_trusted_replicas(db, space.replica)).get(candidate)
+    if earlier and earlier.reason == HIDDEN_TESTS_FAIL:  # it stands unless they run again
+        outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
+    return Origin(base=base, name=candidate[:12], outcome=outcome)
+
+
+async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: Origin) -> Judgement:
+    """Run every test that the verdict on `commit` depends on, and return the verdict.
+
+    Raise `environment` if the tests cannot run on this machine.
+    """
+    space, is_queued = suite.space, origin.queue_target is not None
+    evidence = replace(origin.outcome, required_commands=task.body.tests)
+    visible = hidden = CheckRuns()
+    if suite.commands and not is_queued:
+        old, visible = await run_base_tests(suite, task, commit, origin)
+        base = await suite.test_commit(origin.base, "base")
+        evidence = replace(evidence, runs={"base": base.suite, "old": old.suite})
+    if hidden_suite := build_hidden_suite(suite, task):
+        renamed = replace(origin, name=f"{origin.name}{HIDDEN_LOG_SUFFIX}")
+        _, hidden = await run_base_tests(hidden_suite, task, commit, renamed)
+        has_failed = any(test_run.ended.exit for test_run in hidden.test_runs)
+        evidence = replace(evidence, rejection=HIDDEN_TESTS_FAIL if has_failed else "")
+    elif hidden_tests.were_run_for_task(space, task.id):
+        evidence = replace(evidence, missing_check=_HIDDEN_TESTS_MISSING)
+    request = GateRequest(
+        base=origin.base,
+        commit=commit,
+        target=origin.queue_target,
+        work_paths=read_allowed_and_denied_globs(space.refresh_view(), task),
+        evidence=evidence,
+        may_derive=is_queued,
+    )
+    gate = await run_gate(suite, request)
+    if is_queued and gate.own:
+        visible = CheckRuns(gate.own.test_runs, suite.compute_notes_name(origin.base))
+    return Judgement(gate=gate, visible=visible, hidden=hidden)
+
+
+def build_hidden_suite(suite: SuiteRunner, task: Task) -> SuiteRunner | None:
+    """Return the hidden tests of `task` in the environment of `suite`, or None if it has none."""
+    hidden = hidden_tests.load_hidden_tests(suite.space, task.id)
+    if hidden is None:
+        return None
+    if not os.path.isdir(hidden.directory):
+        raise WaggleError(
+            "environment",
+            f"nothing was judged, because the task's hidden tests in {hidden.directory} are gone",
+            "Restore that directory, then repeat the command.",
+        )
+    settings = replace(suite.settings, commands=hidden.tests)
+    return SuiteRunner(suite.space, suite.environments, settings, suite.directory, hidden.directory)
+
+
+async def run_base_tests(
+    suite: SuiteRunner, task: Task, commit: str, origin: Origin
+) -> tuple[TestedTree, CheckRuns]:
+    """Run the tests of the base on the work in `commit`.
+
+    Return the result, and its runs as they are recorded: one that proves nothing has failed.
+    """
+    space, base, notes = suite.space, origin.base, task.id
+    stored = baselines.load_current_baseline(space, notes)
+    if base == task.body.base and stored.keys() >= {*suite.commands}:
+        suite.adopt_baseline(base, stored)
+    else:
+        await suite.run_baseline(base)
+        notes = suite.compute_notes_name(base)
+        stored = baselines.load_baseline(space, notes)
+    os.makedirs(space.get_run_path(task.id), exist_ok=True)
+    work_paths = read_allowed_and_denied_globs(space.refresh_view(), task)
+    logs = space.get_run_path(task.id, origin.name)
+    tested = await suite.test_work_on_base(base, commit, work_paths, logs)
+    await require_runnable_tests(suite, base, tested)
+    test_runs = (
+        baselines.mark_failed_if_invalid(stored.get(test_run.command), test_run)
+        for test_run in tested.test_runs
+    )
+    return tested, CheckRuns(tuple(test_runs), notes)
+
+
+def record_judgement(
+    space: LocalSpace,
+    candidate: str,
+    judgement: Judgement,
+    build_key: Callable[[int], str | None],
+    by: Agent = recording.CHECKER,
+) -> list[Written]:
+    """Record the verdict and the checks of a `candidate` that was published without them.
+
+    The checks of the commands come last, because a resumed race judges a candidate that lacks one.
+    """
+    record_verdict(space, candidate, judgement.verdict)
+    if mutation := judgement.gate.mutation:
+        recording.record_extra_check(
+            space, candidate, MUTATED_TESTS, mutation.test_run, mutation.fooled_tests
+        )
+    return record_checks(space, candidate, judgement, build_key, by)
+
+
+def record_checks(
+    space: LocalSpace,
+    candidate: str,
+    judgement: Judgement,
+    build_key: Callable[[int], str | None],
+    by: Agent = recording.CHECKER,
+) -> list[Written]:
+    """Record a check for each test run. `build_key` returns the idempotency key for its number."""
+    visible_count = len(judgement.visible.test_runs)
+    written = []
+    for number, test_run in enumerate(judgement.test_runs, 1):
+        is_hidden = number > visible_count
+        notes = (judgement.hidden if is_hidden else judgement.visible).baseline_notes
+        label = f"{HIDDEN_TEST_LABEL} {number - visible_count}" if is_hidden else None
+        written.append(
+            recording.record_check(
+                space, notes, candidate, test_run, by=by, key=build_key(number), hidden_label=label
+            )
+        )
+    return written

@@ -1,0 +1,20 @@
+"""One run of one agent, from its sandbox to its submission.
+
+attempt           runs one agent
+run_context       the settings and resources that attempts share
+checkpointer      takes checkpoints during a run and a final one at its end
+conversation      resumes its conversation and follows its output
+sessions          saves their conversations so that they can be resumed
+launcher          builds an agent's command line and environment
+client_sandbox    starts one in a sandbox with those settings
+denied_hosts      the hosts that the network allow-list denied to a run
+instructions      the instructions that clients get after the task
+prompts           stores prompts of any length
+reports           the claims, commit message or question that an agent reports
+side_commits      work that an agent left on branches or in stashes
+uncaptured_files  work in a run directory that is missing from the candidate
+submission        what an agent submits at the end of its run
+publish           publishes work as a candidate
+change_warnings   the warnings that a candidate gets for what its change contains
+query             asks an agent a question and discards its changes
+"""

@@ -1,0 +1,306 @@
+"""Starting a client in a run's sandbox with the user's settings and login."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import stat
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from waggle.agents.client_config import references
+from waggle.agents.client_config.discovery import ClientConfig, Project, discover_client_config
+from waggle.agents.client_config.homes import CLIENT_HOMES, ClientHome, redirect_config_dir_env_vars
+from waggle.agents.client_config.installer import Installer
+from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
+from waggle.agents.clients import clients
+from waggle.agents.logins.credentials import LoginManager
+from waggle.git.locate import Repository
+from waggle.git.subprocess_git import Git
+from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
+from waggle.sandbox.base import ProgramStart, Sandbox
+from waggle.sandbox.network.gateway import NetworkGateway
+from waggle.sandbox.network.proxy_env import is_proxy_variable
+from waggle.sandbox.services.run import ServiceRun
+from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.text import sanitize_line
+from waggle.worktree import agent_home, run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+_GH_LOGINS = ".config/gh/hosts.yml"
+_CLAUDE_SETTINGS = ".claude/settings.json"
+
+
+def create_login_manager(test_env: TestEnvironment) -> LoginManager:
+    """Return a manager for the logins of the user who runs `test_env`."""
+    return LoginManager(test_env.home, test_env.environ, test_env.now_ms)
+
+
+def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
+    test_env: TestEnvironment,
+    logins: LoginManager,
+    tree: Worktree,
+    command: clients.AgentCommand,
+    argv: Sequence[str],
+    *,
+    variables: Mapping[str, str],
+    gateway: NetworkGateway,
+    services: ServiceRun | None = None,
+    broker: str | None = None,
+    directory: str = "",
+) -> ProgramStart:
+    """Install the configuration of `command` in `tree`, and return how to start `argv` there.
+
+    What the client does not get is left in `logins` as warnings. The caller must end with
+    `logins.sync_and_untrack_home` and close `gateway`.
+    """
+    sandbox, root = test_env.sandbox, test_env.repository.work_tree
+    client, environ = clients.find_configured_client(command), dict(test_env.environ)
+    visible_home = sandbox.get_home_dir(tree)
+    config, installer = ClientConfig(), Installer(test_env.home, tree.home, visible_home)
+    if client is not None:
+        project = _list_project_files(test_env.repository, client)
+        config = discover_client_config(client, argv, test_env.home, environ, project)
+        environ = {**config.dotenv, **environ}
+        if sandbox.policy.withholds_forge_tokens:
+            config.home_files.pop(_GH_LOGINS, None)
+        _copy_project_files(root or "", tree, sorted(config.project_files))
+        environ |= _install_settings_and_login(
+            sandbox, logins, installer, tree, client, config, environ
+        )
+    if sandbox.capabilities.has_own_home:
+        environ = redirect_config_dir_env_vars(environ, visible_home)
+    is_provider_key = clients.build_api_key_filter(command)
+    exposed_paths = [*(find_paths_in_argv(argv, root) if root else ()), *installer.exposed_paths]
+    if root and not sandbox.capabilities.keeps_repository_path:
+        _copy_project_files(root, tree, _list_project_paths(root, find_paths_in_argv(argv, root)))
+    try:
+        sandbox = services.open(sandbox, tree, test_env.entropy) if services else sandbox
+        if sandbox.is_proxied:
+            model_hosts = find_model_hosts(client, config, argv, environ, is_provider_key)
+            configured_env = {**environ, **config.environ, **variables}
+            sandbox = gateway.open(sandbox, tree, configured_env, model_hosts)
+            _remove_proxy_from_claude_settings(tree.home)
+            argv = disable_catalog_download(client if command.preset else None, config, argv)
+        start = sandbox.wrap_command(
+            tree,
+            argv,
+            {**environ, **variables},
+            network=True,
+            broker_socket=broker,
+            exposed_paths=sorted(exposed_paths),
+            is_key_allowed=lambda name: name in config.variables or is_provider_key(name),
+            directory=directory,
+        )
+    except BaseException:
+        logins.sync_and_untrack_home(tree.home)
+        raise
+    if client is not None:
+        messages = _describe_withheld(test_env, client, config, installer, start)
+        logins.add_warnings([sanitize_line(message, 2000) for message in messages])
+    start = gateway.route_through_proxy(start)
+    keys = (name for name in start.env if name in config.variables or is_provider_key(name))
+    return (
+        services.attach(start, keys, _list_home_files(client, visible_home)) if services else start
+    )
+
+
+def _install_settings_and_login(
+    sandbox: Sandbox,
+    logins: LoginManager,
+    installer: Installer,
+    tree: Worktree,
+    client: str,
+    config: ClientConfig,
+    environ: Mapping[str, str],
+) -> dict[str, str]:
+    """Put the client's files into the run's home, and return the variables with its login."""
+    if not sandbox.capabilities.has_own_home:  # it uses the user's real home directory
+        logins.refresh_user_login(client)
+        return {}
+    withholds_tokens = sandbox.policy.withholds_forge_tokens
+    installer.install_config(config)
+    _install_credentials(logins, client, config, tree.home, sandbox.get_home_dir(tree))
+    variables = _read_keyring_login(logins, client, config, skips_gh=withholds_tokens)
+    if withholds_tokens:  # the settings of an MCP server may contain one
+        scrubbing.scrub_secrets(
+            [tree.home], forge_tokens.list_token_values({**environ, **variables})
+        )
+    return variables
+
+
+def _list_home_files(client: str | None, home: str) -> list[str]:
+    """Return the paths in `home` that may hold the credentials of `client`."""
+    spec = CLIENT_HOMES.get(client or "", ClientHome())
+    names = (*spec.settings, *([spec.login.relative_path] if spec.login else ()))
+    return [os.path.join(home, name) for name in names]
+
+
+def _remove_proxy_from_claude_settings(home: str) -> None:
+    """Remove the user's proxy from a run's settings, where it would override the allow-list's."""
+    data = agent_home.read_file_start(home, _CLAUDE_SETTINGS, 2**26) or b""
+    try:
+        settings = references.parse_settings(_CLAUDE_SETTINGS, data.decode("utf-8-sig", "replace"))
+    except ValueError:  # the client reports its own invalid files
+        return
+    env = settings.get("env") if isinstance(settings, dict) else None
+    if isinstance(env, dict) and (names := list(filter(is_proxy_variable, env))):
+        for name in names:
+            del env[name]
+        data = json.dumps(settings, indent=2).encode()
+        agent_home.replace_file(home, _CLAUDE_SETTINGS, data, 0o600)
+
+
+def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
+    """Return the existing paths that `argv` names, which the sandbox must expose to the agent."""
+    values = [arg.partition("=")[2] if arg.startswith("-") else arg for arg in argv]
+    paths = [os.path.join(repo_root, arg) for arg in values if os.sep in arg]
+    return [path for path in paths if os.path.exists(path)]
+
+
+def list_untracked_settings(repository: Repository, specs: Sequence[str]) -> set[str]:
+    """Return the untracked files that the clients among the agents `specs` get a copy of."""
+    names = {clients.find_configured_client(clients.resolve_agent_spec(spec)) for spec in specs}
+    projects = (_list_project_files(repository, name) for name in names if name)
+    return {path for project in projects if project for path in project.untracked}
+
+
+def _list_project_files(repository: Repository, client: str) -> Project | None:
+    """Return the settings of `client` in the user's checkout."""
+    globs = CLIENT_HOMES[client].project_files
+    if repository.work_tree is None:
+        return None
+    git = Git(repository.git_dir, repository.work_tree)
+
+    def list_files(prefix: str, *options: str) -> list[str]:
+        pathspecs = [f":(top,glob){prefix}{pattern}" for pattern in globs]
+        rows = git.run("ls-files", "-z", *options, "--", *pathspecs).split(b"\0")
+        return [os.fsdecode(row) for row in rows if row]
+
+    # Ignored files count only at the root, because the packages in node_modules have some too.
+    untracked = {*list_files("**/", "--others", "--exclude-standard"), *list_files("", "--others")}
+    return Project(
+        root=repository.work_tree, tracked=list_files("**/"), untracked=sorted(untracked)
+    )
+
+
+def _list_project_paths(root: str, paths: Sequence[str]) -> list[str]:
+    """Return those of `paths` that are in the working tree `root`, relative to it."""
+    relative = (os.path.relpath(os.path.realpath(path), os.path.realpath(root)) for path in paths)
+    return [path for path in relative if path.split(os.sep)[0] not in {os.pardir, ".git"}]
+
+
+def _copy_project_files(root: str, tree: Worktree, paths: Sequence[str]) -> None:
+    """Copy the user's untracked `paths` into a run that lacks them, but not into its candidate."""
+    provisions = mounts.read_provisions(tree) or mounts.Provisions()
+    mounted = tuple(f"{path}/" for path in (*provisions.mounts, *provisions.links))
+    layers, copied = mounts.list_tree_layers(tree), []
+    for path in paths:
+        source = os.path.join(root, path)
+        if (
+            os.path.isfile(source)
+            and os.access(source, os.R_OK)
+            and not f"{path}/".startswith(mounted)
+            and all(run_dirs.is_path_free(layer, path) for layer in layers)
+        ):
+            with open(source, "rb") as file:
+                mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+                agent_home.create_if_missing(tree.tree, path, file.read(), mode)
+            copied.append(path)
+    if copied:
+        run_dirs.exclude_paths(tree, copied, fresh=False)
+
+
+def _install_credentials(
+    logins: LoginManager, client: str, config: ClientConfig, home: str, visible_home: str
+) -> None:
+    """Install the client's login in the run's `home`."""
+    spec, replacements = CLIENT_HOMES[client], {}
+    for key, helper in config.helpers.items():
+        path = f".claude/{key}.output"
+        if logins.install_helper_output(home, path, helper, config.environ):
+            replacements[key] = shlex.join(("cat", os.path.join(visible_home, path)))
+        else:
+            config.problems.append(
+                f"{client} may have no credential, because its {key} failed outside the sandbox. "
+                "Run that command in your shell to see why."
+            )
+    if replacements and (data := agent_home.read_file_start(home, _CLAUDE_SETTINGS, 2**26)):
+        settings = references.parse_settings(_CLAUDE_SETTINGS, data.decode("utf-8-sig", "replace"))
+        if isinstance(settings, dict):
+            data = json.dumps({**settings, **replacements}, indent=2).encode()
+            agent_home.replace_file(home, _CLAUDE_SETTINGS, data, 0o600)
+    is_bypassed = spec.login is not None and config.has_setting(spec.login.bypass)
+    logins.install_login(client, home, is_needed=not is_bypassed)
+
+
+def _read_keyring_login(
+    logins: LoginManager, client: str, config: ClientConfig, *, skips_gh: bool
+) -> dict[str, str]:
+    """Return the variable with the client's login from the keyring, if it needs one.
+
+    With `skips_gh`, the client cannot fall back on the login of `gh`, which can write to the forge.
+    """
+    keyring = CLIENT_HOMES[client].keyring
+    if keyring is not None and skips_gh:
+        keyring = replace(
+            keyring,
+            variables=tuple(
+                name for name in keyring.variables if name not in forge_tokens.TOKEN_VARIABLES
+            ),
+            commands=tuple(command for command in keyring.commands if command[0] != "gh"),
+        )
+    if keyring is None or any(config.environ.get(name) for name in keyring.variables):
+        return {}
+    return logins.read_keyring_env(keyring) if config.has_setting(keyring.condition) else {}
+
+
+def _describe_withheld(
+    test_env: TestEnvironment,
+    client: str,
+    config: ClientConfig,
+    installer: Installer,
+    start: ProgramStart,
+) -> Iterator[str]:
+    """Yield a message for each thing that the client's configuration names and the run lacks."""
+    sandbox = test_env.sandbox
+    for name, source in sorted(config.withheld_variables.items()):
+        if name in test_env.environ and name not in start.env:
+            yield (
+                f"{client} does not get the variable {name}, which {source} refers to. "
+                f"To pass it, add --env {name}."
+            )
+    for path, reason in installer.failures.items():
+        yield f"{path} does not apply to {client} in the sandbox: {reason}. Check its permissions."
+    if sandbox.capabilities.has_own_home:
+        yield from config.problems
+    if not sandbox.capabilities.keeps_repository_path:
+        for path in config.inherited:
+            if not start.cwd.startswith(f"{os.path.dirname(path)}/"):
+                yield (
+                    f"{path} does not apply to {client}, which works in a copy elsewhere. "
+                    f"To apply it, import it from an instruction file in the project: @{path}"
+                )
+    if sandbox.capabilities.hides_files:
+        yield from _describe_hidden_paths(test_env, client, config)
+
+
+def _describe_hidden_paths(
+    test_env: TestEnvironment, client: str, config: ClientConfig
+) -> Iterator[str]:
+    """Yield a message for each path that the client's configuration names and the run lacks."""
+    sandbox = test_env.sandbox
+    visible = (
+        *sandbox.policy.readable, *sandbox.policy.writable, *config.paths,
+        *config.home_files.values(), *(f"/{name}" for name in host_tools.SYSTEM_DIRS),
+        *test_env.environ.get("PATH", "").split(os.pathsep),
+    )  # fmt: skip
+    prefixes = tuple(f"{os.path.realpath(path)}/" for path in visible if path)
+    for path, source in sorted(config.withheld_paths.items()):
+        if not f"{os.path.realpath(path)}/".startswith(prefixes):
+            yield (
+                f"{client} cannot see {path}, which {source} refers to. "
+                f"To pass it, add --readable {shlex.quote(path)}."
+            )

@@ -1,0 +1,212 @@
+"""Tracking a client's session with its model: resuming it and following its output."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from waggle.agents.clients.client_errors import ClientFailure
+from waggle.agents.clients.clients import AgentCommand
+from waggle.agents.clients.self_reported_tests import PassCountReader
+from waggle.agents.clients.session_files import recover_unreported_usage, supplement_summary
+from waggle.agents.clients.transcript_parser import TranscriptSummary
+from waggle.agents.runs.sessions import EarlierWork, subtract_billed
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.sandbox import capped_log, process
+from waggle.space import Draft, LocalSpace
+from waggle.state.runs import Run, RunUsage
+from waggle.worktree.run_dirs import Worktree
+
+SILENCE_TIMEOUT_S = 300.0
+"""By default, how long a client may wait for its model's first response, or keep retrying."""
+OUTPUT_POLL_S = 0.25
+"""How often an agent's output is read."""
+USAGE_INTERVAL_S = 30.0
+"""The shortest interval at which a running agent's usage is logged."""
+
+
+class Conversation:
+    """Tracks one run's conversation through the log of its client's output."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        run: Run,
+        by: Agent,
+        command: AgentCommand,
+        log_path: str,
+        earlier: EarlierWork | None,
+    ) -> None:
+        self._space = space
+        self._run = run
+        self._by = by
+        self._command = command
+        self._output_format = command.output_format
+        self._log_path = log_path
+        self._earlier = earlier
+        self.reader = self._create_reader(TranscriptSummary())
+        self.session_id: str | None = None
+        """The conversation that the client was asked to resume."""
+        self._billed = TranscriptSummary()
+        """The part of the reader's totals that earlier runs of the conversation recorded."""
+        self._logged_usage = RunUsage(task=run.task, slot=run.slot)
+        self._tokens_at_start: int | None = None
+        """The tokens that this conversation had used when the client started."""
+
+    @property
+    def tokens(self) -> int | None:
+        """The tokens that this run has used, including before it was resumed."""
+        return subtract_billed(self.reader.summary.tokens, self._billed.tokens)
+
+    @property
+    def cost_microusd(self) -> int | None:
+        """The cost of this run, including before it was resumed."""
+        return subtract_billed(self.reader.summary.cost_microusd, self._billed.cost_microusd)
+
+    def prepare(self, tree: Worktree, prompt: str, *, restart: bool, own_home: bool) -> str:
+        """Find the conversation to resume, if there is one, and return the prompt to send.
+
+        `restart` begins a new conversation with `prompt`. `own_home` says whether the agent has its
+        own home directory.
+        """
+        earlier = self._earlier
+        if not restart:
+            self.reader = self.build_reader_from_log()
+            self.reader.has_final_usage = False  # any of its earlier starts may have been killed
+            recover_unreported_usage(self.reader, tree.home)
+        before, usage = self.reader.summary, self.reader.usage
+        self.session_id = None if restart else before.session
+        if self.session_id is None:
+            usage.close_conversation()
+        if earlier is not None and self.session_id is None and not restart:
+            self.session_id = earlier.restore_conversation(tree, own_home=own_home)
+            if self.session_id:
+                before = self._billed = earlier.billed
+                usage = self._create_reader(before).usage
+        self.reader = self._create_reader(replace(before, session=self.session_id))
+        self.reader.usage, self._tokens_at_start = usage, before.tokens
+        self.reader.directories.insert(0, tree.tree)  # only some sandboxes move it to the original
+        return earlier.message if earlier is not None and self.session_id else prompt
+
+    def build_reader_from_log(self) -> PassCountReader:
+        """Return a reader that has read what this run printed before it was paused or killed."""
+        reader, earlier = self._create_reader(TranscriptSummary()), self._earlier
+        if os.path.exists(self._log_path):
+            # The log of a killed race may not have been truncated yet.
+            capped_log.truncate_middle(self._log_path)
+            reader.replay_log(self._log_path)
+        if earlier and earlier.session and reader.summary.session == earlier.session:
+            self._billed = earlier.billed
+            reader = self._create_reader(self._billed)
+            reader.replay_log(self._log_path)
+        return reader
+
+    def finish(self, exit_status: int, home: str) -> TranscriptSummary:
+        """Return the summary after the client has exited. `home` is its home directory."""
+        self.reader.finish(exit_status)
+        recover_unreported_usage(self.reader, home)
+        self.reader.summary = supplement_summary(self.reader.summary, self._command.client, home)
+        return self.reader.summary
+
+    def _log_usage(self) -> bool:
+        """Log the run's usage if it has changed, so that it counts even if the run never ends."""
+        prices_only_totals = self._output_format == "claude"
+        body = replace(
+            self._logged_usage,
+            tokens=self.tokens or None,
+            cost_microusd=self.cost_microusd,
+            unpriced_tokens=self.reader.usage.tokens.outside_totals if prices_only_totals else 0,
+        )
+        if body == self._logged_usage:
+            return False
+        with contextlib.suppress(WaggleError):  # on a full disk, supervising the agent matters more
+            self._space.append(Draft(body=body), self._by)
+            self._logged_usage = body
+        return True
+
+    def has_failed_to_resume(self) -> bool:
+        """Return whether a client that has failed was unable to resume the conversation.
+
+        That is assumed if it never reached its model and gave no known reason.
+        """
+        summary = self.reader.summary
+        has_known_cause = summary.error is not None and summary.error.kind != "failed"
+        has_worked = self.reader.has_model_replied or summary.tokens != self._tokens_at_start
+        return bool(self.session_id) and not (has_worked or has_known_cause)
+
+    async def follow_output(
+        self,
+        offset: int,
+        exited: asyncio.Event,
+        agent_process: asyncio.subprocess.Process,
+        on_activity: Callable[[str], None],
+        *,
+        on_warning: Callable[[str], None],
+        silence_s: float,
+        home: str,
+    ) -> None:
+        """Read the client's output while it runs, and pass its activity to `on_activity`.
+
+        A client that gets no response from its model, or only errors, would retry until its time
+        limit, so it is stopped after `silence_s`. `home` is its home directory.
+        """
+        last_activity, stop_reason, clock = None, None, asyncio.get_running_loop().time
+        waiting_since, usage_due = clock(), clock()
+        with open(self._log_path, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
+            file.seek(offset)
+            while True:
+                has_exited = exited.is_set()  # check first, so that the last output is still read
+                # Use a thread: the event loop must enforce time limits however much agents print.
+                activity = await asyncio.to_thread(self.reader.read_new_output, file)
+                if activity and activity != last_activity:
+                    last_activity = activity
+                    on_activity(activity)
+                for warning in self.reader.refusals.take_warnings(self._by.name):
+                    on_warning(warning)
+                if has_exited:
+                    break
+                if clock() >= usage_due and self._log_usage():
+                    usage_due = clock() + USAGE_INTERVAL_S
+                if not self._is_waiting_for_model():
+                    waiting_since = clock()
+                elif clock() - waiting_since > silence_s and agent_process.returncode is None:
+                    stop_reason = self._explain_silence(silence_s)
+                    await process.stop_process(agent_process)
+                with contextlib.suppress(TimeoutError):  # time to read again
+                    async with asyncio.timeout(OUTPUT_POLL_S):
+                        await exited.wait()
+        if stop_reason is not None:  # whatever the client printed while it was being stopped
+            self.reader.record_error(stop_reason.message, stop_reason.kind, stop_reason.until_ms)
+        await asyncio.to_thread(recover_unreported_usage, self.reader, home)
+        self._log_usage()
+
+    def _explain_silence(self, silence_s: float) -> ClientFailure:
+        """Return why a client is stopped after waiting for its model, as a reason to pause."""
+        error = self.reader.summary.error
+        if error is not None:
+            return replace(error, kind="lost") if error.kind in {"failed", "refused"} else error
+        message = f"no response from the model for {silence_s:g} s (see --silence-timeout)"
+        return ClientFailure(kind="silent", message=message)
+
+    def _is_waiting_for_model(self) -> bool:
+        """Return whether the client is known to have no response from its model, or an error."""
+        # A command line such as `claude -p` prints nothing while it works.
+        reports_progress = self._command.preset or self._command.acp or self.reader.has_events
+        has_response = self.reader.has_model_replied and self.reader.summary.error is None
+        return reports_progress and not has_response
+
+    def _create_reader(self, previous: TranscriptSummary) -> PassCountReader:
+        repo_root = self._space.repository.work_tree or ""
+        return PassCountReader(
+            self._output_format, self._get_local_time, directory=repo_root, previous=previous
+        )
+
+    def _get_local_time(self) -> datetime:
+        """Return a naive time, because a fixed offset is wrong after a daylight-saving change."""
+        return datetime.fromtimestamp(self._space.runtime.now_ms() / 1000)  # noqa: DTZ006

@@ -1,0 +1,45 @@
+"""The standing instructions that coding clients get after their task."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.agents.clients import clients
+from waggle.agents.clients.final_message import COMMIT_MARKER, QUESTION_MARKER
+from waggle.sandbox.service_spec import Services
+
+
+def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
+    """Return the text to append to the prompt of the agent `spec`; "" for a plain command line.
+
+    `tests` are the test commands, and `commit_rules` describes the repository's commit messages.
+    The final message is the recommended channel because every client can write it, whereas an
+    unsandboxed client may not commit or write outside its directory.
+    """
+    if clients.resolve_agent_spec(spec).output_format is None:
+        return ""
+    commands = " and ".join(f"`{command}`" for command in tests)
+    rules = [
+        f"Run the tests with {commands}." if tests else "",
+        "If you change behavior, add a test that fails without your change.",
+        "Edits to existing tests will be reviewed. Make them only if the task requires it.",
+        f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
+        f" by the commit message for your change. {commit_rules}".strip(),
+        (
+            "Nobody is watching this session. If you cannot continue without a decision, end your"
+            f" final message with a line that starts with `{QUESTION_MARKER}` instead. You will be"
+            " resumed with the answer."
+        ),
+    ]
+    return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
+
+
+def describe_services(command: clients.AgentCommand, services: Services | None) -> str:
+    """Return the text that tells a client about its `services`, each time that it starts."""
+    if command.output_format is None or services is None:
+        return ""
+    return (
+        f"\n\nYou have your own, new instance of each service in .waggle.toml "
+        f"({', '.join(services.declared)}), so do not start another. If one does not work, read "
+        "its output and that of its `init` command in $WAGGLE_SERVICE_LOGS."
+    )

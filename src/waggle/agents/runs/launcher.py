@@ -1,0 +1,113 @@
+"""Starting an agent's process: its command line, environment and ports in the sandbox."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from waggle.agents.clients import clients
+from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.runs.client_sandbox import wrap_client_command
+from waggle.agents.runs.instructions import describe_services
+from waggle.agents.runs.reports import REPORT_FILE
+from waggle.log.entry import Agent
+from waggle.sandbox.base import ProgramStart
+from waggle.sandbox.network.gateway import NetworkGateway
+from waggle.sandbox.services.run import ServiceRun
+from waggle.state.runs import Run
+from waggle.state.tasks import Task
+from waggle.testrunner.relative_paths import strip_leading_cd
+from waggle.testrunner.runner import TestEnvironment
+from waggle.worktree.run_dirs import Worktree
+
+PORTS_PER_AGENT = 10
+"""The number of ports that each agent gets for its own servers."""
+PROMPT_CHARS_MAX = 30_000
+"""A longer prompt is left out of the environment, whose size is limited."""
+
+
+def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independent
+    test_env: TestEnvironment,
+    logins: LoginManager,
+    tree: Worktree,
+    command: clients.AgentCommand,
+    task: Task,
+    *,
+    prompt: str,
+    session: str | None,
+    variables: Mapping[str, str],
+    broker: str,
+    gateway: NetworkGateway,
+    services: ServiceRun,
+) -> tuple[ProgramStart, bytes]:
+    """Return how to start `command` on `task` in `tree`, and its standard input."""
+    directory, tests = task.body.folder or "", task.body.tests
+    if not os.path.isdir(os.path.join(tree.tree, directory)):
+        directory = ""  # the user was in a directory that git does not track
+    launch = clients.build_launch(
+        replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
+        prompt + describe_services(command, test_env.sandbox.policy.services),
+        sandboxed=test_env.sandbox.capabilities.runs_unattended,
+        can_nest=test_env.sandbox.supports_nesting,
+        tests=tuple(
+            dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)])
+        ),
+        session=session,
+    )
+    start = wrap_client_command(
+        test_env,
+        logins,
+        tree,
+        command,
+        launch.argv,
+        variables={**launch.env, **variables},
+        gateway=gateway,
+        services=services,
+        broker=broker,
+        directory=directory,
+    )
+    return start, launch.stdin
+
+
+def build_run_env_vars(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
+    """Return the environment variables that tell an agent about its `run`."""
+    ports = allocate_ports(run.task, run.slot)
+    values = {
+        "PORT": str(ports[0]),
+        "WAGGLE_PORTS": f"{ports[0]}-{ports[-1]}",
+        "WAGGLE_PROMPT": prompt if len(prompt) < PROMPT_CHARS_MAX else None,
+        "WAGGLE_TASK": run.task,
+        "WAGGLE_SPACE": space,
+        "WAGGLE_AGENT": by.name,
+        "WAGGLE_RUN": run.label,
+        "WAGGLE_MODEL": by.model,
+        "WAGGLE_VENDOR": by.vendor,
+        "WAGGLE_SESSION": by.session,
+        "WAGGLE_REPORT": os.path.join(home, REPORT_FILE),
+    }
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def allocate_ports(task: str, slot: int) -> range:
+    """Return the ports for a run's servers. Agents may share this machine's network.
+
+    The range is below the ephemeral ports and differs for every run of a race.
+    """
+    first = 20_000 + (int(task[:8], 16) + slot) % 1_000 * PORTS_PER_AGENT
+    return range(first, first + PORTS_PER_AGENT)
+
+
+def relativize_argv(argv: tuple[str, ...], repo_root: str, directory: str) -> tuple[str, ...]:
+    """Make the file arguments in `argv` relative to `directory` instead of `repo_root`."""
+    if not directory:
+        return argv
+    return tuple(
+        os.path.relpath(arg, directory)
+        if (index or os.sep in arg)
+        and not os.path.isabs(arg)
+        and os.path.isfile(os.path.join(repo_root, arg))
+        else arg
+        for index, arg in enumerate(argv)
+    )

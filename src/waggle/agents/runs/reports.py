@@ -1,0 +1,102 @@
+"""What an agent reports at the end of its run: claims, a commit message, or a question."""
+
+from __future__ import annotations
+
+import msgspec
+
+from waggle.agents.clients import clients, final_message
+from waggle.agents.runs.publish import Claims
+from waggle.log.entry import Agent
+from waggle.ranking.candidates import MESSAGE_CHARS_MAX
+from waggle.space import Draft, LocalSpace
+from waggle.state.agent_questions import (
+    QUESTION_CHARS_MAX,
+    QUESTION_NOTE_PREFIX,
+    RunQuestion,
+    find_question,
+)
+from waggle.state.runs import Run
+from waggle.utils.parsing import (
+    InputLimitError,
+    decode_json,
+    format_byte_limit,
+)
+from waggle.utils.text import shorten_id
+from waggle.worktree import agent_home
+
+REPORT_FILE = ".waggle-report.json"
+"""The file in an agent's home directory that $WAGGLE_REPORT names."""
+SUMMARY_CHARS_MAX = 1000
+_ELLIPSIS = "\n[...]\n"
+
+
+class AgentReport(Claims, frozen=True, kw_only=True):
+    """The JSON object that an agent may write to $WAGGLE_REPORT."""
+
+    question: str | None = None
+
+
+def read_report(home: str) -> AgentReport:
+    """Return the report in the directory `home`; raise ValueError if it is malformed."""
+    data = agent_home.read_file_start(home, REPORT_FILE, agent_home.FILE_BYTES_MAX + 1)
+    if data is not None and len(data) > agent_home.FILE_BYTES_MAX:
+        limit = format_byte_limit(agent_home.FILE_BYTES_MAX)
+        raise InputLimitError(f"it is larger than the limit of {limit}")
+    try:
+        return AgentReport() if data is None else decode_json(data, AgentReport)
+    except (msgspec.MsgspecError, RecursionError) as error:
+        raise ValueError(str(error)) from error
+
+
+def build_claims(report: AgentReport, tokens: int | None, message: str | None) -> Claims:
+    """Return the valid claims of `report`; the `tokens` that its client counted take precedence."""
+    confidence = report.confidence
+    if confidence is not None and not 0 <= confidence <= 100:
+        confidence = None
+    claimed_tokens = report.tokens if report.tokens is None or report.tokens >= 0 else None
+    summary = (
+        clients.abbreviate_home(report.summary)[:SUMMARY_CHARS_MAX] if report.summary else None
+    )
+    return Claims(
+        confidence=confidence, tokens=tokens or claimed_tokens, summary=summary, message=message
+    )
+
+
+def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
+    """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
+    message = clients.abbreviate_home(final_message.strip_terminal_controls(text))
+    stored = message[:MESSAGE_CHARS_MAX].rstrip()
+    return None if _may_hold_secret(space, message, stored) else stored
+
+
+def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
+    """Append the question `text` of `run` to the log, once, and return it as it was stored."""
+    question = clients.abbreviate_home(text)
+    stored = truncate_middle(question, QUESTION_CHARS_MAX)
+    if _may_hold_secret(space, question, stored):
+        stored = (
+            "The agent's question may contain a secret, so it was not stored. To read it, run "
+            f"`waggle transcript {shorten_id(run.task)}` on the device that ran the agent."
+        )
+    existing = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    if existing is None or existing.text != stored:  # a killed process may have recorded it already
+        space.append(Draft(body=RunQuestion(task=run.task, slot=run.slot, text=stored)), by)
+    return stored
+
+
+def format_question_note(task: str, question: str) -> str:
+    """Return a one-line note for a run. The command comes first, so truncation cannot hide it."""
+    command = f"waggle answer {shorten_id(task)} TEXT"
+    return f"{QUESTION_NOTE_PREFIX}`{command}`): {' '.join(question.split())}"
+
+
+def truncate_middle(text: str, chars_max: int) -> str:
+    """Return `text` with its middle left out if it is longer than `chars_max`."""
+    if len(text) <= chars_max:
+        return text
+    half = (chars_max - len(_ELLIPSIS)) // 2
+    return f"{text[:half]}{_ELLIPSIS}{text[-half:]}"
+
+
+def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:
+    return any(space.scan_for_secrets(text, place="report") for text in set(texts))

@@ -1,0 +1,49 @@
+"""The settings and resources that the attempts of a race or a worker share."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from msgspec import Struct
+
+from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.log.entry import Agent
+from waggle.state.runs import Run
+from waggle.testrunner.runner import TestEnvironment
+
+CHAIN_BYTES_MAX = 1024 * 1024
+"""By default, a candidate whose change is larger than this gets a warning flag."""
+AGENT_TIMEOUT_S = 3600.0
+"""The default time limit for an agent."""
+
+
+class RaceOptions(Struct, frozen=True, kw_only=True):
+    """Settings for running a race on this machine."""
+
+    directory: str
+    """The parent of the run directories. It is outside the repository."""
+    jobs: int
+    checkpoint_s: float = 5.0
+    timeout_s: float = AGENT_TIMEOUT_S
+    silence_s: float = SILENCE_TIMEOUT_S
+    chain_bytes_max: int = CHAIN_BYTES_MAX
+    session: str | None = None
+
+
+class BrokerPool(Protocol):
+    """The brokers through which sandboxed agents reach waggle."""
+
+    def open(self, run: Run, by: Agent, tree: str) -> str:
+        """Start a broker for `run` and return the path of its socket."""
+
+    def has_seen_candidates(self, run: Run) -> bool:
+        """Return whether `run` has seen other agents' candidates."""
+
+
+class RaceContext(Struct, frozen=True, kw_only=True):
+    """The resources that all attempts of a race share."""
+
+    test_env: TestEnvironment
+    brokers: BrokerPool
+    logins: LoginManager

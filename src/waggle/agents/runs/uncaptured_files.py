@@ -1,0 +1,88 @@
+"""Work in a run directory that the candidate lacks. Such a directory is marked and kept.
+
+A candidate contains what git would commit. It lacks work in submodules, ignored files (build
+artifacts do not count as work; see sandbox/ignored_files.py), and work on other branches or in
+stashes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection, Sequence
+
+import msgspec
+
+from waggle.agents.runs import side_commits
+from waggle.git.locate import Repository
+from waggle.sandbox import ignored_files
+from waggle.sandbox.base import Sandbox
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.text import format_truncated_list
+from waggle.worktree import capture
+from waggle.worktree.commits import to_display_path
+from waggle.worktree.run_dirs import Worktree
+
+NAMES_SHOWN_MAX = 5
+"""The maximum number of names that are listed for each kind of work."""
+_MARKER_FILE = "leftover.json"
+
+
+def record_uncaptured_work(
+    repository: Repository,
+    sandbox: Sandbox,
+    tree: Worktree,
+    candidate_commit: str | None,
+    artifact_lists: Sequence[str] = (),
+    captured_paths: Collection[str] = (),
+) -> list[str]:
+    """Describe the work in `tree` that `candidate_commit` lacks, and save that in a marker file.
+
+    `artifact_lists` are the files that list what the project's tests generate. `captured_paths`
+    reach the candidate by another route.
+    """
+    descriptions = []
+    if submodules := capture.find_changed_submodules(repository, tree):
+        descriptions.append(
+            f"work in submodules: {format_truncated_list(submodules, NAMES_SHOWN_MAX)}"
+        )
+    if files := [
+        file
+        for file in ignored_files.list_ignored_paths_changed_by_run(
+            repository, tree, artifact_lists
+        )
+        if file not in captured_paths
+    ]:
+        descriptions.append(
+            "files that git ignores: "
+            f"{format_truncated_list(list(map(to_display_path, files)), NAMES_SHOWN_MAX)}"
+        )
+    names = [
+        name if repo_dir == os.curdir else f"{name} in {to_display_path(repo_dir)}"
+        for repo_dir, name in side_commits.find_uncaptured_commits(
+            repository, sandbox, tree, candidate_commit
+        )
+    ]
+    if names:
+        descriptions.append(
+            f"work on other branches or in stashes: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
+        )
+    path = os.path.join(tree.run_dir, _MARKER_FILE)
+    if descriptions:
+        write_private_file(path, msgspec.json.encode(descriptions).decode())
+    else:
+        with contextlib.suppress(FileNotFoundError):  # remove the marker of an earlier check
+            os.remove(path)
+    return descriptions
+
+
+def mark_unsaved(directory: str) -> None:
+    """Mark a run directory as holding unsaved work, until the next `record_uncaptured_work`."""
+    write_private_file(
+        os.path.join(directory, _MARKER_FILE), '["the last changes that the agent made"]'
+    )
+
+
+def read_uncaptured_work(directory: str) -> list[str]:
+    """Return the descriptions in a run directory's marker. If empty, it is safe to remove."""
+    return read_cache_file(os.path.join(directory, _MARKER_FILE), list[str]) or []

@@ -1,0 +1,19 @@
+"""The integration branch: what is on it, what it is based on, and its tests.
+
+model            the queue's state as plain values
+loader           reads that state from the view
+duplicate_tasks  removes tasks that several devices imported from the same line
+branch           the merge queue: which candidates are on the branch
+invited_review   which candidates of invited workers need a review
+merge_order      which candidate is merged next
+blame            test failures that keep a candidate off the branch
+forge_state      what pull requests and their feedback mean for the queue
+commit_message   the agent's message with waggle's trailers
+refs             the local branches waggle/next and waggle/review
+branch_tests     runs the branch's tests
+failure_output   what failing tests printed, for the next agent
+bisection        which tree of the branch to test next
+target           finds, fetches and moves the target branch
+remote_branches  notices that the remote has renamed or deleted it
+push_errors      what to do when the remote refuses what should land
+"""

@@ -1,0 +1,76 @@
+"""Which tree of the branch to test next, and which one agents may start from. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec import Struct
+
+from waggle.workqueue.integration.branch import Branch
+from waggle.workqueue.integration.model import QueuedTask, QueueState
+
+
+class TreeToTest(Struct, frozen=True):
+    """The index of the branch's tree to test next. 0 is the target's tree."""
+
+    index: int
+
+
+class Culprit(Struct, frozen=True):
+    """The index of the first commit at which the branch's tests fail. 1 is the first commit."""
+
+    index: int
+
+
+def find_next_bisect_step(
+    trees: Sequence[str], queue_state: QueueState, busy: Collection[str] = ()
+) -> TreeToTest | Culprit | None:
+    """Return the next tree to test or the culprit, or None if the tip passes.
+
+    `trees` are the target's tree and the tree after each commit. `busy` are the trees that other
+    devices are testing, so the most informative other tree is chosen. A failing prefix is bisected
+    before the tip is tested, because candidates arrive faster than tests run and the tip would
+    always be new.
+    """
+    last = len(trees) - 1
+    low = max((n for n in range(last + 1) if trees[n] in queue_state.passing), default=-1)
+    if low == last:
+        return None
+    high = min(
+        (n for n in range(low + 1, last + 1) if trees[n] in queue_state.failing), default=None
+    )
+    if high is None:
+        return TreeToTest(last)
+    if low < 0:
+        return TreeToTest(0) if high else Culprit(0)
+    if high - low == 1:
+        return Culprit(high)
+    anchors = [low, high, *(n for n in range(low + 1, high) if trees[n] in busy)]
+    return TreeToTest(
+        max(range(low + 1, high), key=lambda n: min(abs(n - anchor) for anchor in anchors))
+    )
+
+
+def find_base_index(
+    trees: Sequence[str], branch: Branch, queue_state: QueueState, task: QueuedTask | None
+) -> int | None:
+    """Return the length of the longest passing prefix that contains the task's dependencies.
+
+    Return None if more of the branch must be tested first. The prefix never contains a change that
+    is being reverted. If an earlier candidate of the task conflicted, it includes the conflicting
+    commit, because the next candidate would otherwise conflict too.
+    """
+    required = {
+        branch.candidate_by_task[item]
+        for item in (task.depends if task else ())
+        if branch.candidate_by_task.get(item)
+    }
+    lowest = max(1 if branch.reverted else 0, branch.rebase_depths.get(task.id, 0) if task else 0)
+    candidates = [item.candidate for item in branch.commits]
+    required &= {*candidates}  # the others are already in the target
+    for index in range(len(trees) - 1, lowest - 1, -1):
+        if not required <= {*candidates[:index]}:
+            return None
+        if trees[index] in queue_state.passing:
+            return index
+    return None

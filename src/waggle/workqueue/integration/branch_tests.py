@@ -1,0 +1,262 @@
+"""The project's tests as the queue uses them: on the target, and on trees of the branch."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.space import LocalSpace
+from waggle.state.branch import FAILING_MAX, TreeCheck
+from waggle.testrunner.baseline_check import CheckedBaseline, check_baseline
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.settings import Excuses, TestSettings
+from waggle.testrunner.suite_run import (
+    SuiteRun,
+    build_suite_run,
+    explain_invalid_run,
+    find_excusable_failures,
+    find_expected_failures,
+    find_new_failures,
+)
+from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.text import format_count, format_test_names
+from waggle.workqueue.integration.blame import list_unreviewed_skips
+from waggle.workqueue.integration.failure_output import read_failure_output
+from waggle.workqueue.integration.loader import compute_tests_digest
+from waggle.workqueue.integration.model import BranchPrefix
+from waggle.worktree import commits
+
+COLLAPSE_RATIO = 2
+"""A target that runs less than half of the tests that it ran before has collapsed."""
+
+
+class QueueTests:
+    """The test commands of the queue, and their baseline on the target."""
+
+    def __init__(self, runner: SuiteRunner) -> None:
+        self.runner = runner
+        self.commands = runner.commands
+        self.branch_commands = tuple(
+            dict.fromkeys((*runner.commands, *runner.settings.slow_commands))
+        )
+        """The commands that judge a candidate, followed by those that only the branch runs."""
+        self.digest = compute_tests_digest(self.branch_commands)
+        self._runners = [runner]
+        if slow := tuple(item for item in self.branch_commands if item not in self.commands):
+            self._runners.append(self._build_runner(slow))
+        self.onto = ""
+        """The target commit that the baseline was run on."""
+        self.baseline = SuiteRun()
+        self._blocker_warnings: list[str] = []
+        self._extended: dict[tuple[str, ...], QueueTests] = {}
+        self._baseline_lock = asyncio.Lock()
+
+    @property
+    def test_env(self) -> TestEnvironment:
+        """The environment without any setup."""
+        return self.runner.environments.base_env
+
+    def has_result_for(self, onto: str) -> bool:
+        """Return whether the result on the commit `onto` is known."""
+        return all(runner.find_cached_result(onto) for runner in self._runners)
+
+    def _build_runner(self, commands: tuple[str, ...]) -> SuiteRunner:
+        runner = self.runner
+        settings = replace(runner.settings, commands=commands, slow_commands=())
+        return SuiteRunner(runner.space, runner.environments, settings, runner.directory)
+
+    async def with_extra_commands(self, commands: Sequence[str]) -> QueueTests:
+        """Return these tests with a task's own `commands` added, with a baseline of their own."""
+        combined = tuple(dict.fromkeys((*self.commands, *commands)))
+        if combined == self.commands:
+            return self
+        if combined not in self._extended:
+            self._extended[combined] = QueueTests(self._build_runner(combined))
+        await self._extended[combined].establish_baseline(self.onto)
+        return self._extended[combined]
+
+    async def establish_baseline(self, onto: str) -> TreeCheck:
+        """Make the target's commit `onto` the baseline, and return the record of its tests.
+
+        Raise `environment` if the tests cannot run there, and `failed` if its setup fails.
+        """
+        async with self._baseline_lock:
+            count_path = self.runner.space.get_run_path("target-counts", self.digest)
+            previous_count, tested = (
+                read_cache_file(count_path, int) or 0,
+                await self._run_baseline(onto),
+            )
+            if _has_test_count_collapsed(previous_count, tested.suite):
+                for runner in self._runners:
+                    runner.forget_result(onto)
+                await self.runner.environments.invalidate_environment(onto)
+                tested = await self._run_baseline(onto)
+            count = tested.suite.count_tests()
+            write_cache_file(count_path, b"%d" % count)
+            if _has_test_count_collapsed(previous_count, tested.suite) and (
+                tested.suite.failing or not count
+            ):
+                raise _build_collapse_error(previous_count, tested)
+            self.onto, self.baseline = onto, tested.suite
+        return self.build_tree_check_entry(onto, tested, passes=True)
+
+    async def _run_baseline(self, onto: str) -> TestedTree:
+        checked = [await self._check_target(runner, onto) for runner in self._runners]
+        self._blocker_warnings = [warning for item in checked for warning in item.warnings]
+        return _join_results([item.tested for item in checked])
+
+    async def _check_target(self, runner: SuiteRunner, onto: str) -> CheckedBaseline:
+        try:
+            return await check_baseline(
+                runner, onto, excuses_failures=True, is_branch_only=runner is not self.runner
+            )
+        except SetupError as error:
+            message = f"no agent was started, because on the target {error.message}"
+            raise WaggleError("failed", message, error.next_step) from error
+
+    def has_unexcused_failures(self) -> bool:
+        """Return whether the target fails something that every candidate would have to fix."""
+        excuses = self.runner.settings.excuses
+        return bool(self.baseline.failing - find_excusable_failures(self.baseline, excuses))
+
+    def list_baseline_warnings(self) -> list[str]:
+        """Return what the user has to know about tests that already fail on the target."""
+        excused = find_excusable_failures(self.baseline, self.runner.settings.excuses)
+        warnings = [
+            f"{command} already fails on the target and names no failing test, so no candidate is"
+            " accepted unless it makes that command pass"
+            for command in sorted(self.baseline.failing - excused - self.baseline.failing_cases)
+        ]
+        warnings += self._blocker_warnings
+        if excused:
+            amount, names = (
+                format_count(len(excused), "test"),
+                format_test_names(sorted(excused), 3),
+            )
+            warnings.append(f"{amount} already failing on the target will be ignored: {names}")
+        return warnings
+
+    async def run_on_branch(self, prefix: BranchPrefix) -> TreeCheck:
+        """Test the tip of `prefix` as it is, and return the record of its tree.
+
+        It passes if it fails only what is excused on the target, and skips no test that passes
+        there unless a review covers that. The slow tests run only if the others pass.
+        """
+        results: list[TestedTree] = []
+        for runner in self._runners:
+            baseline = (
+                runner.find_cached_result(prefix.onto)
+                or (await self._check_target(runner, prefix.onto)).tested
+            ).suite
+            tested = await _test_tip(runner, baseline, prefix)
+            results.append(tested)
+            excuses = runner.settings.excuses
+            skipped = await _find_unreviewed_skips(runner, baseline, tested.suite, prefix)
+            if skipped or _is_failed_or_invalid_run(baseline, tested.suite, excuses):
+                check = self.build_tree_check_entry(
+                    prefix.tip, _join_results(results), passes=False
+                )
+                failing = sorted(find_new_failures(baseline, tested.suite, excuses))
+                failing += [f"{name} (newly skipped)" for name in skipped]
+                return replace(
+                    check,
+                    failing=self._limit_names(failing) or check.failing,
+                    output=read_failure_output(runner.space, tested, failing),
+                )
+        return self.build_tree_check_entry(prefix.tip, _join_results(results), passes=True)
+
+    def build_tree_check_entry(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
+        """Return the log entry that records how the tree of `commit` did."""
+        suite = tested.suite
+        status = next((result.exit for result in suite.commands.values() if result.exit), 1)
+        # New failures come first, so that a long list of excused ones cannot crowd them out.
+        failing = sorted(suite.failing, key=lambda name: (name in self.baseline.failing, name))
+        return TreeCheck(
+            tree=commits.get_tree_id(self.runner.space.repository, commit),
+            tests=self.digest,
+            exit=0 if passes else status,
+            # A verdict cannot promise how many slow tests its candidate adds or removes.
+            ran=suite.count_tests({*self.branch_commands} - {*self.commands}),
+            fails=len(suite.failing),
+            failing=self._limit_names(["the setup"] if suite.setup_error else failing),
+            duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
+            flaky=self._limit_names(sorted(suite.flaky)),
+        )
+
+    def _limit_names(self, names: Iterable[str]) -> tuple[str, ...]:
+        """Return as many of `names` as the log can hold, without those that look like secrets."""
+        space = self.runner.space
+        safe = (name[:1024] for name in names if not space.scan_for_secrets(name, place="name"))
+        return tuple(islice(safe, FAILING_MAX))
+
+
+async def _test_tip(runner: SuiteRunner, baseline: SuiteRun, prefix: BranchPrefix) -> TestedTree:
+    excuses, cached = runner.settings.excuses, runner.find_cached_result(prefix.tip)
+    if cached and (prefix.has_failed or _is_failed_or_invalid_run(baseline, cached.suite, excuses)):
+        runner.forget_result(prefix.tip)  # a repeated request must rerun the tests
+    return await runner.test_commit(prefix.tip, "branch", find_expected_failures(baseline, excuses))
+
+
+async def _find_unreviewed_skips(
+    runner: SuiteRunner, baseline: SuiteRun, suite: SuiteRun, prefix: BranchPrefix
+) -> list[str]:
+    skipped = baseline.passing & suite.not_run
+    if skipped and prefix.revert:  # the operator asked for whatever the revert does
+        skipped -= (await runner.test_commit(prefix.revert, "branch")).suite.not_run
+    return list_unreviewed_skips(skipped, prefix.candidates)
+
+
+def _join_results(results: Sequence[TestedTree]) -> TestedTree:
+    """Return the results of different commands on one tree as one result."""
+    commands = {name: run for tested in results for name, run in tested.suite.commands.items()}
+    return TestedTree(
+        replace(build_suite_run(commands), setup_error=results[-1].suite.setup_error),
+        tuple(test_run for tested in results for test_run in tested.test_runs),
+    )
+
+
+def _has_test_count_collapsed(count_before: int, suite: SuiteRun) -> bool:
+    return suite.count_tests() * COLLAPSE_RATIO < count_before
+
+
+def _is_failed_or_invalid_run(baseline: SuiteRun, suite: SuiteRun, excuses: Excuses) -> bool:
+    return bool(
+        suite.setup_error
+        or find_new_failures(baseline, suite, excuses)
+        or explain_invalid_run(baseline, suite)
+    )
+
+
+def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleError:
+    logs = [test_run.log for test_run in tested.test_runs if test_run.ended.exit]
+    return WaggleError(
+        "environment",
+        f"the target now runs only {tested.suite.count_tests()} of {previous_count} tests, even "
+        "after a fresh setup, so no more agents were started",
+        f"Read the output in {logs[0] if logs else 'the test logs'}. Fix the target or pass a "
+        "--setup CMD that installs what it needs. If the tests were removed on purpose, run the "
+        "command again.",
+    )
+
+
+def build_queue_tests(
+    space: LocalSpace,
+    test_env: TestEnvironment,
+    settings: TestSettings,
+    directory: str,
+    on_setup: Callable[[str], None],
+) -> QueueTests:
+    """Return the tests that `settings` names, which check out trees below `directory`.
+
+    `on_setup` receives the progress messages of the setup command.
+    """
+    logs = space.get_run_path(os.path.basename(directory))
+    environments = EnvironmentCache(test_env, settings.setup, directory, logs, on_setup)
+    return QueueTests(SuiteRunner(space, environments, settings, directory))

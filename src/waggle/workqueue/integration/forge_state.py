@@ -1,0 +1,174 @@
+"""What issues, pull requests and their feedback mean for the queue. Pure.
+
+A merged pull request approves its candidate, and a closed one rejects it. Feedback asks for a
+revision, which replaces the candidate once it is accepted. Until then the candidate stays on the
+branch, so its dependents keep building on it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.state.forge import IssueLink, StoredPull
+from waggle.state.forge_entries import FEEDBACK_PER_REVISION_MAX, ForgeFeedback, ForgeRevision
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.text import format_count
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, Revision
+
+REVISION_FAILURES_MAX = 2
+"""After this many failed revisions for the same feedback, it is left to a person."""
+REVISION_STARTS_MAX = 8
+"""The same applies once this many were started and never ended, because their worker was killed."""
+
+
+class ForgeRecords(Struct, frozen=True, kw_only=True):
+    """What trusted devices have recorded about the forge."""
+
+    links: Mapping[str, IssueLink] = {}
+    pulls: Sequence[StoredPull] = ()
+    feedback: Sequence[ForgeFeedback] = ()
+    revision_runs: Mapping[tuple[str, str, int], ForgeRevision] = {}
+    """What each run revises, by task, device and slot."""
+
+
+def apply_issue_links(
+    tasks: Mapping[str, QueuedTask], records: ForgeRecords
+) -> Mapping[str, QueuedTask]:
+    """Return `tasks` with their holds, and with one task for each issue."""
+    if not records.links:
+        return tasks
+    originals = {task: link.duplicate_of or task for task, link in records.links.items()}
+    pulls = [pull.body for pull in records.pulls]
+    merged = {pull.task for pull in pulls if pull.state == "merged"}
+    closed = Counter(pull.task for pull in pulls if pull.state == "closed" and not pull.withdrawn)
+    linked = {}
+    for task in tasks.values():
+        depends = tuple(dict.fromkeys(originals.get(other, other) for other in task.depends))
+        linked[task.id] = replace(task, depends=depends)
+        if link := records.links.get(task.id):
+            linked[task.id] = replace(
+                linked[task.id],
+                is_from_forge=True,
+                hold=link.hold,
+                closed_pulls=closed[task.id],
+                # Merging closes the issue, which must not drop the work that has landed.
+                dropped=task.id not in merged and (task.dropped or link.duplicate_of is not None),
+            )
+    return linked
+
+
+def apply_pull_requests(
+    candidates: Mapping[str, QueuedCandidate],
+    pulls: Iterable[StoredPull],
+    revised: Mapping[str, str],
+) -> dict[str, QueuedCandidate]:
+    """Return `candidates` with the decisions that their pull requests stand for.
+
+    `revised` maps each accepted revision to the candidate that it revises.
+    """
+    decided = dict(candidates)
+    for old in decided.keys() & revised.values():
+        decided[old] = replace(decided[old], is_superseded=True)
+    # All revisions of a candidate share one fate: a reviewer who closes it wants none of them.
+    latest: dict[str, StoredPull] = {}
+    for pull in sorted(pulls, key=lambda pull: pull.body.state == "merged"):
+        if pull.body.candidate in candidates and not pull.body.withdrawn:
+            latest[_follow_chain(pull.body.candidate, revised)] = pull
+    for candidate in list(decided.values()) if latest else ():
+        if deciding := latest.get(_follow_chain(candidate.id, revised)):
+            decided[candidate.id] = _apply_pull_request(candidate, deciding)
+    return decided
+
+
+def _apply_pull_request(candidate: QueuedCandidate, pull: StoredPull) -> QueuedCandidate:
+    at_ms = timestamp_to_millis(pull.at)
+    if pull.body.state == "merged":
+        if pull.body.candidate != candidate.id:
+            return replace(candidate, is_superseded=True)
+        # If the merge is real, the target has its commit, and the candidate has landed anyway.
+        approved_at = 0 if pull.is_from_invited else at_ms
+        return replace(
+            candidate,
+            is_superseded=False,
+            approved_at=max(candidate.approved_at, approved_at),
+            merged_as=pull.body.merge_commit or "",
+            merged_at=at_ms,
+        )
+    if pull.body.state == "open" or candidate.rejected or candidate.approved_at > at_ms:
+        return candidate
+    return replace(
+        candidate,
+        rejected_at=at_ms,
+        rejection=f"pull request #{pull.body.number} was closed without being merged",
+        is_declined=True,
+    )
+
+
+def _follow_chain(start: str, steps: Mapping[str, str]) -> str:
+    """Return the end of the chain of `steps` from `start`. Forged entries may form a cycle."""
+    seen = set()
+    while start in steps and start not in seen:
+        seen.add(start)
+        start = steps[start]
+    return start
+
+
+def compute_revisions(
+    records: ForgeRecords, candidates: Mapping[str, QueuedCandidate], attempts: Sequence[Attempt]
+) -> dict[str, Revision]:
+    """Return the feedback that no accepted revision has answered, by the candidate to revise."""
+    if not records.feedback:
+        return {}
+    successors = {
+        old: attempt.candidate
+        for attempt in sorted(attempts, key=lambda attempt: attempt.at, reverse=True)
+        if (old := attempt.revises or attempt.rebases)
+        and attempt.candidate
+        and candidates[attempt.candidate].accepted
+    }
+    ended = {
+        (pull.body.task, pull.body.number)
+        for pull in records.pulls
+        if pull.body.state != "open" or pull.body.taken_over
+    }
+    responses: dict[tuple[str, str], list[Attempt]] = {}
+    for attempt in attempts:
+        for key in attempt.feedback:
+            responses.setdefault((attempt.task, key), []).append(attempt)
+    pending: dict[str, list[ForgeFeedback]] = {}
+    failed: dict[str, Revision] = {}
+    for feedback in records.feedback:
+        tried = responses.get((feedback.task, feedback.feedback_key), [])
+        current = _follow_chain(feedback.candidate, successors)
+        # CI runs again on a new candidate, but a reviewer's request stands until it is answered.
+        is_outdated = feedback.source == "ci" and current != feedback.candidate
+        is_answered = any(item.candidate and candidates[item.candidate].accepted for item in tried)
+        if is_outdated or is_answered or (feedback.task, feedback.pull) in ended:
+            continue
+        if reason := _explain_failed_revision(tried):
+            failed[current] = Revision(state="failed", reason=reason, feedback=(feedback,))
+        else:
+            pending.setdefault(current, []).append(feedback)
+    return failed | {
+        candidate: Revision(state="pending", feedback=tuple(items[:FEEDBACK_PER_REVISION_MAX]))
+        for candidate, items in pending.items()
+    }
+
+
+def _explain_failed_revision(attempts: Sequence[Attempt]) -> str:
+    """Return why no further revision follows `attempts` at the same feedback; "" if one does."""
+    spent = sorted(
+        (attempt for attempt in attempts if attempt.outcome == "spent"), key=lambda item: item.at
+    )
+    if any(attempt.changed_nothing for attempt in spent):
+        return "the agent changed nothing"
+    if len(spent) >= REVISION_FAILURES_MAX:
+        note = spent[-1].note.partition("\n")[0].removesuffix(":")
+        return f"{format_count(len(spent), 'revision')} failed" + (note and f", last: {note}")
+    if sum(attempt.outcome == "running" for attempt in attempts) >= REVISION_STARTS_MAX:
+        return "its revisions were killed again and again"
+    return ""

@@ -1,0 +1,97 @@
+"""Hold an invited worker's candidates for review by what they change, not by what it reports."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.merge.tree_merge import MergeCache
+from waggle.workqueue.integration.branch import Branch, build_branches
+from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.settings.ci_files import explain_ci_change
+from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
+
+
+class ReviewRules:
+    """The paths whose changes need a review before they land on the commit `onto`."""
+
+    def __init__(self, repository: Repository, queue_state: QueueState, onto: str) -> None:
+        self._repository = repository
+        self._tasks = queue_state.tasks
+        self._onto = onto
+
+    @cached_property
+    def _policy(self) -> WorkPolicy | None:
+        try:
+            return read_policy(self._repository, self._onto).policy
+        except WaggleError as error:
+            if error.code != "invalid":
+                raise
+            return None
+
+    def explain_required_review(self, candidate: QueuedCandidate, paths: Collection[str]) -> str:
+        """Return why `candidate` needs a review if it changes `paths`, or "" if it needs none."""
+        if self._policy is None:
+            return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
+        task, paths = self._tasks.get(candidate.task), sorted(paths)
+        is_from_forge = task is not None and task.is_from_forge
+        reason = self._policy.explain_required_review(paths)
+        return reason or (explain_ci_change(paths) if is_from_forge else "")
+
+
+def build_checked_branches(
+    repository: Repository,
+    merge_cache: MergeCache,
+    queue_state: QueueState,
+    onto: str,
+    history: Sequence[str],
+) -> tuple[QueueState, Branch, Branch]:
+    """Do what `build_branches` does, and also return the queue with the reviews that it lacked."""
+    rules, landed = ReviewRules(repository, queue_state, onto), frozenset(history)
+    unchecked = {
+        item.id: item
+        for item in queue_state.candidates.values()
+        if item.is_from_invited
+        and item.is_eligible_for_branch
+        and not item.review
+        and item.id not in landed
+    }
+    merge_cache.prefetch_diffs([(item.base, item.commit) for item in unchecked.values()])
+    changed: dict[str, Collection[str]] = {}
+    for item in unchecked.values():
+        with suppress(WaggleError):  # then it cannot be merged either
+            changed[item.id] = merge_cache.get_changed_paths(item.base, item.commit)
+    queue_state = _add_reviews(queue_state, rules, changed)
+    while True:
+        accepted, with_review = build_branches(merge_cache, queue_state, onto, history)
+        # A merge follows renames, so it can change other paths than the candidate's own diff.
+        merged = {
+            commit.candidate: paths
+            for commit in with_review.commits
+            if commit.candidate in unchecked
+            and (paths := {change.path for change in commit.new_commit.changes})
+            != changed.get(commit.candidate)
+        }
+        checked = _add_reviews(queue_state, rules, merged)
+        if checked is queue_state:
+            return queue_state, accepted, with_review
+        queue_state = checked
+
+
+def _add_reviews(
+    queue_state: QueueState, rules: ReviewRules, changed: Mapping[str, Collection[str]]
+) -> QueueState:
+    """Hold the candidates whose `changed` paths need a review. Return `queue_state` if none do."""
+    held = {
+        item.id: replace(item, review=reason)
+        for item in map(queue_state.candidates.__getitem__, changed)
+        if not item.review and (reason := rules.explain_required_review(item, changed[item.id]))
+    }
+    return (
+        replace(queue_state, candidates={**queue_state.candidates, **held}) if held else queue_state
+    )

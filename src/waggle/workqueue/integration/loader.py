@@ -1,0 +1,470 @@
+"""Load the queue's state from the view, ignoring the entries of untrusted devices.
+
+A worker holds several snapshots at a time, each with every finished task. Their ids are interned,
+so that they share them.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from sys import intern
+
+import msgspec
+
+from waggle.agents.clients import clients
+from waggle.ranking import candidates, rulings
+from waggle.ranking.candidates import LandableCandidate
+from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.space import LocalSpace
+from waggle.state import branch, claims, forge, pauses, runs, task_lists
+from waggle.state.agent_questions import list_questions
+from waggle.state.branch import TreeTestResult
+from waggle.state.fields import FieldWrite
+from waggle.state.runs import PlannedRun
+from waggle.state.tasks import Task, read_latest_edits
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import blake2b, get_writer_replica
+from waggle.utils.text import format_count
+from waggle.view.pools import filter_enrolled, is_enrolled
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
+from waggle.workqueue.integration.forge_state import (
+    ForgeRecords,
+    apply_issue_links,
+    apply_pull_requests,
+    compute_revisions,
+)
+from waggle.workqueue.integration.model import (
+    GATE_VERSION,
+    NEWER_GATE,
+    WORKER_NAME_PREFIX,
+    Attempt,
+    AttemptOutcome,
+    ClaimHolder,
+    QueuedCandidate,
+    QueuedTask,
+    QueueState,
+)
+
+EARLY_EXIT_MS = 60_000
+FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
+"""How long a test is listed as flaky after it was last reported."""
+DURATION_SAMPLES = 12
+"""The longest of this many recent test runs is taken as the duration of the next one."""
+_NO_CANDIDATES = frozenset[str]()
+_TASK_REVIEW_REASON = "the task requires approval"
+
+
+def compute_tests_digest(commands: Sequence[str]) -> str:
+    """Return a digest of test commands. Results recorded for other commands do not apply."""
+    text = "\0".join((f"gate {GATE_VERSION}", *commands))
+    return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def read_tree_test_results(
+    space: LocalSpace, digest: str, failures_since_ms: int
+) -> list[TreeTestResult]:
+    """Return the trusted results that count, without failures before `failures_since_ms`."""
+    db = space.refresh_view()
+    checks = branch.list_tree_test_results(db, digest, get_trusted_replicas(db, space.replica))
+    current = [
+        check
+        for check in checks
+        if not check.exit or timestamp_to_millis(check.at) >= failures_since_ms
+    ]
+    return resolve_disagreements(current, space.replica)
+
+
+def resolve_disagreements(
+    checks: Sequence[TreeTestResult], local_replica: str
+) -> list[TreeTestResult]:
+    """Return `checks`, which are oldest first, so that each tree has only passes or only failures.
+
+    A failure stands against any number of passes, because a machine can pass by running nothing.
+    Only a later pass here overrules it. A device can also replace its own result.
+    """
+    failing = set[str]()
+    for check in checks:
+        if check.exit:
+            failing.add(check.tree)
+        elif check.replica == local_replica:
+            failing.discard(check.tree)
+    return [check for check in checks if bool(check.exit) == (check.tree in failing)]
+
+
+def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
+    """Load the queue's tasks, candidates and attempts. `tests` are the branch's test commands."""
+    db, now_ms = space.refresh_view(), space.runtime.now_ms()
+    trusted = get_trusted_replicas(db, space.replica)
+    listed = task_lists.list_tasks(db, -1, removed=True)
+    queued_candidates = _load_candidates(
+        db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
+    )
+    records = _load_forge_records(db, trusted)
+    planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
+    revised = _map_revisions_to_originals(planned, records, queued_candidates)
+    queued_candidates = apply_pull_requests(queued_candidates, records.pulls, revised)
+    overruled = (
+        candidate for candidate in queued_candidates.values() if candidate.is_approved_after_blame
+    )
+    failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
+    checks = read_tree_test_results(space, compute_tests_digest(tests), failures_since_ms)
+    passed_on: dict[str, tuple[str, ...]] = {}
+    test_counts: dict[str, dict[str, int]] = {}
+    for check in checks:
+        tree, replica = intern(check.tree), intern(check.replica)
+        if not check.exit:
+            passed_on[tree] = (*passed_on.get(tree, ()), replica)
+        if not check.exit and check.ran is not None:
+            test_counts.setdefault(tree, {})[replica] = check.ran
+    invited = filter_enrolled(db, {check.replica for check in checks} - {space.replica})
+    attempts = _load_attempts(db, trusted, planned, queued_candidates, records)
+    tasks = _load_tasks(
+        db,
+        listed,
+        trusted,
+        queued_candidates,
+        {item.task for item in attempts},
+        find_duplicate_tasks(space),
+    )
+    return QueueState(
+        tasks=apply_issue_links(tasks, records),
+        candidates=queued_candidates,
+        attempts=attempts,
+        holders={
+            task: ClaimHolder(
+                task_claims[0].by,
+                task_claims[0].ends_ms,
+                timestamp_to_millis(task_claims[0].at),
+                len(task_claims) > 1,
+            )
+            for task, task_claims in claims.group_active_claims_by_task(db, now_ms).items()
+        },
+        passing=frozenset(passed_on),
+        failing=frozenset(item.tree for item in checks if item.exit),
+        passed_on=passed_on,
+        unconfirmed=frozenset(tree for tree in passed_on if invited.issuperset(passed_on[tree])),
+        flaky_tests=_list_flaky_tests(checks, queued_candidates.values(), now_ms),
+        test_duration_ms=max((item.duration_ms for item in checks[-DURATION_SAMPLES:]), default=0),
+        failures_since_ms=failures_since_ms,
+        test_counts=test_counts,
+        excused={
+            intern(check.tree): _list_failure_names(check) for check in checks if not check.exit
+        },
+        revisions=compute_revisions(records, queued_candidates, attempts),
+        paused=_get_pause_reason(db),
+    )
+
+
+def _list_flaky_tests(
+    checks: Iterable[TreeTestResult], queued: Iterable[QueuedCandidate], now_ms: int
+) -> tuple[str, ...]:
+    reports = [(check.at, check.flaky) for check in checks]
+    reports += [(item.at, item.verdict.flaky_tests) for item in queued if item.verdict]
+    recent = (
+        (at, name)
+        for at, names in reports
+        for name in names
+        if now_ms - timestamp_to_millis(at) < FLAKY_REPORT_MS
+    )
+    return tuple(dict.fromkeys(name for _, name in sorted(recent, reverse=True)))
+
+
+def _list_failure_names(check: TreeTestResult) -> tuple[str, ...]:
+    return check.failing or ((format_count(check.fails, "test"),) if check.fails else ())
+
+
+def _get_pause_reason(db: sqlite3.Connection) -> str | None:
+    pause = pauses.find_active_pause(db)
+    return None if pause is None else pause.reason or "no reason given"
+
+
+# --- candidates ----------------------------------------------------------------------------------
+
+
+def _load_candidates(
+    db: sqlite3.Connection, trusted: Collection[str], review_tasks: Collection[str], digest: str
+) -> dict[str, QueuedCandidate]:
+    """Load the landable candidates. Those of `review_tasks` need a person's approval."""
+    landable = candidates.list_landable(db, trusted)
+    chosen, blamed = (
+        branch.read_race_winners(db, trusted),
+        branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
+    )
+    decided = {row.task for row in landable if row.id in chosen}
+    decisions = _OperatorDecisions(db, {row.task for row in landable})
+    verdicts = read_verdicts(db, [row.id for row in landable], trusted)
+    enrolled = filter_enrolled(db, {get_writer_replica(row.author) for row in landable})
+    loaded = {}
+    for row in landable:
+        approved_at, rejected_at = decisions.get_decision_times(row)
+        review = "" if row.review == NEWER_GATE else row.review
+        is_from_invited = get_writer_replica(row.author) in enrolled
+        # A race's winner was chosen by a person, unless an invited worker says that it is one.
+        if row.task in review_tasks and (row.worked or is_from_invited):
+            review = review or _TASK_REVIEW_REASON
+        verdict = verdicts.get(row.id)
+        is_accepted = (
+            row.id in chosen or row.worked == 2 or (row.worked == 3 and row.task in decided)
+        )
+        loaded[intern(row.id)] = QueuedCandidate(
+            id=intern(row.id),
+            task=intern(row.task),
+            at=row.at,
+            base=intern(row.base),
+            commit=intern(row.commit),
+            author=intern(row.author),
+            person=intern(row.person or ""),
+            is_from_invited=is_from_invited,
+            # A commit hook can still reject it at landing.
+            accepted=is_accepted and not (verdict and verdict.kind == "failed"),
+            chosen=row.id in chosen,
+            review=review or "",
+            approved_at=approved_at,
+            rejected_at=rejected_at,
+            blame=blamed.get(row.id),
+            rejection=decisions.find_rejection_reason(row) if rejected_at > approved_at else "",
+            verdict=verdict,
+            promised_tests=_find_promised_test_count_change(
+                verdict, digest, is_approved=approved_at > 0
+            ),
+            message=row.message or "",
+            held_for=row.held_for,
+            repeats=row.repeats,
+        )
+    return loaded
+
+
+def _find_promised_test_count_change(
+    verdict: Verdict | None, digest: str, *, is_approved: bool
+) -> int | None:
+    if verdict is None:
+        # Older versions did not count tests, but allowed no removal without an approval.
+        return None if is_approved else 0
+    return verdict.test_count_change if verdict.counted_with == digest else None
+
+
+class _OperatorDecisions:
+    """Operators' decisions: approvals, rejections, and rejections of all of a task's candidates."""
+
+    def __init__(self, db: sqlite3.Connection, tasks: Iterable[str]) -> None:
+        self._rulings_by_task = {
+            task: rulings.list_for_task(db, task)
+            for task in rulings.filter_tasks_with_rulings(db, tasks)
+        }
+        self._rejected = rulings.get_rejection_times(db)
+        self._db = db
+
+    def find_rejection_reason(self, candidate: LandableCandidate) -> str:
+        """Return the operator's reason for rejecting `candidate`, or all candidates of its task."""
+        rejection = rulings.get_rejections(self._db, candidate.task).get(candidate.id)
+        blanket = (
+            ruling
+            for ruling in self._rulings_by_task.get(candidate.task, ())
+            if not ruling.candidate
+        )
+        ruling = rejection or next(blanket, None)
+        return ruling.reason if ruling else ""
+
+    def get_decision_times(self, candidate: LandableCandidate) -> tuple[int, int]:
+        """Return when a candidate was last approved and last rejected, with 0 for never."""
+        approved, rejected = 0, self._rejected.get(candidate.id, 0)
+        for ruling in self._rulings_by_task.get(candidate.task, ()):
+            if ruling.candidate == candidate.id:
+                approved = max(approved, ruling.made)
+            elif ruling.candidate is None and candidate.at >> 16 <= ruling.made:
+                rejected = max(rejected, ruling.made)
+        return approved, rejected
+
+
+# --- the forge -----------------------------------------------------------------------------------
+
+
+def _load_forge_records(db: sqlite3.Connection, trusted: Collection[str]) -> ForgeRecords:
+    links = forge.read_issue_links(db, trusted)
+    if not links:
+        return ForgeRecords()
+    return ForgeRecords(
+        links=links,
+        pulls=forge.list_pulls(db, trusted),
+        feedback=forge.list_feedback(db, trusted),
+        revision_runs=forge.read_revision_runs(db, trusted),
+    )
+
+
+def _map_revisions_to_originals(
+    planned: Iterable[PlannedRun], records: ForgeRecords, queued: Mapping[str, QueuedCandidate]
+) -> dict[str, str]:
+    """Map each accepted revision to the candidate that it revises."""
+    return {
+        candidate.id: revision.candidate
+        for run in planned
+        if (revision := records.revision_runs.get((run.task, run.replica, run.slot)))
+        and (candidate := _find_revision_candidate(run, queued))
+        and candidate.accepted
+    }
+
+
+def _find_revision_candidate(
+    run: PlannedRun, queued: Mapping[str, QueuedCandidate]
+) -> QueuedCandidate | None:
+    """Return the candidate of `run`, even if its worker stopped before it could record that."""
+    if run.candidate:
+        return queued.get(run.candidate)
+    source = run.task, f"{run.replica}/{run.name}"
+    own = (item for item in queued.values() if (item.task, item.author) == source)
+    return max((item for item in own if item.at > run.at), key=lambda item: item.at, default=None)
+
+
+# --- tasks ---------------------------------------------------------------------------------------
+
+
+def _load_tasks(
+    db: sqlite3.Connection,
+    listed: Sequence[Task],
+    trusted: Collection[str],
+    queued_candidates: Mapping[str, QueuedCandidate],
+    attempted: Collection[str],
+    duplicates: Collection[str],
+) -> dict[str, QueuedTask]:
+    loaded, edits = {}, read_latest_edits(db, ("title", "prompt", "note", "state"))
+    for task in listed:
+        title, prompt, note, state = (
+            edits.get((task.id, name)) for name in ("title", "prompt", "note", "state")
+        )
+        writers = [task.by, *(edit.by for edit in (title, prompt) if edit)]
+        untrusted = [device for device in map(get_writer_replica, writers) if device not in trusted]
+        loaded[intern(task.id)] = QueuedTask(
+            id=intern(task.id),
+            at=task.at,
+            title=task.body.title,
+            priority=task.body.priority,
+            depends=task.body.depends,
+            labels=task.body.labels,
+            assignee=task.body.assignee,
+            dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
+            done_manually=task.state == "done"
+            and state is not None
+            and _is_done_manually(db, state, queued_candidates),
+            edited_at=max((edit.at for edit in (title, prompt, note) if edit), default=0)
+            if task.id in attempted
+            else 0,
+            is_trusted=not untrusted,
+            untrusted_device=untrusted[0] if untrusted else "",
+        )
+    return loaded
+
+
+def _is_done_manually(
+    db: sqlite3.Connection, state: FieldWrite, queued_candidates: Mapping[str, QueuedCandidate]
+) -> bool:
+    """Return whether a task was marked as done manually, rather than for a queue candidate.
+
+    A task that a worker marked stays done only while its candidate is accepted. A candidate that
+    was applied from a race is in the user's working tree, and reaches the target from there.
+    """
+    _, candidate_id = msgspec.json.decode(state.value)
+    candidate, is_by_worker = (
+        queued_candidates.get(candidate_id),
+        f"/{WORKER_NAME_PREFIX}" in state.by,
+    )
+    is_for_queue = candidate is not None and (
+        is_by_worker or candidate.accepted or candidate.approved_at or candidate.rejected_at
+    )
+    return not (is_for_queue or is_enrolled(db, get_writer_replica(state.by)))
+
+
+# --- attempts ------------------------------------------------------------------------------------
+
+
+def _load_attempts(
+    db: sqlite3.Connection,
+    trusted: Collection[str],
+    planned: Sequence[PlannedRun],
+    queued_candidates: Mapping[str, QueuedCandidate],
+    records: ForgeRecords,
+) -> tuple[Attempt, ...]:
+    checkpoints = {
+        (task, get_writer_replica(checkpoint.writer), checkpoint.run): checkpoint
+        for task, checkpoint in runs.iter_all_latest_checkpoints(db)
+    }
+    vendors = {command: get_vendor(command) for command in {run.command for run in planned}}
+    questions = {(item.task, item.replica, item.slot): item for item in list_questions(db, trusted)}
+    attempts = []
+    for run in planned:
+        question = questions.get((run.task, run.replica, run.slot))
+        revision = records.revision_runs.get((run.task, run.replica, run.slot))
+        candidate = queued_candidates.get(run.candidate or "")
+        if revision is not None:
+            candidate = _find_revision_candidate(run, queued_candidates)
+        outcome = "asked" if question and run.status else _classify_outcome(run, candidate)
+        rejected = candidate if candidate and candidate.accepted and candidate.rejected else None
+        last_checkpoint = checkpoints.get((run.task, run.replica, f"run-{run.slot}"))
+        note = run.note
+        if not note and outcome == "spent" and candidate and candidate.verdict:
+            note = candidate.verdict.reason
+        attempts.append(
+            Attempt(
+                task=intern(run.task),
+                replica=intern(run.replica),
+                slot=run.slot,
+                agent=intern(run.name),
+                vendor=vendors[run.command],
+                at=run.at,
+                command=intern(run.command),
+                based_on=frozenset(run.stood_on) or _NO_CANDIDATES,
+                outcome=outcome,
+                ended_ms=run.ended_at >> 16,
+                ended_early=_ended_early_without_change(run) and question is None,
+                note=_describe_rejection(rejected) if rejected else note,
+                question=question,
+                is_unfinished=run.status in {"crashed", "timeout"} and question is None,
+                is_rejected=rejected is not None or _failed_for_non_test_reason(candidate),
+                at_limit=run.status == "paused",
+                until_ms=run.until or 0,
+                rebases=run.refits,
+                checkpoint=intern(last_checkpoint.commit) if last_checkpoint else None,
+                candidate=candidate.id if candidate else None,
+                changed_nothing=run.status == "empty",
+                revises=revision.candidate if revision else None,
+                feedback=revision.feedback if revision else (),
+            )
+        )
+    return tuple(attempts)
+
+
+def _describe_rejection(candidate: QueuedCandidate) -> str:
+    if candidate.is_declined:
+        return candidate.rejection
+    return f"the operator rejected it: {candidate.rejection}"
+
+
+def _failed_for_non_test_reason(candidate: QueuedCandidate | None) -> bool:
+    """Return whether a candidate was tested and failed for a reason other than a failing test."""
+    verdict = candidate.verdict if candidate else None
+    if verdict is None or verdict.kind != "failed":
+        return False
+    return verdict.test_count_change is not None and not verdict.failing_tests
+
+
+def _ended_early_without_change(run: PlannedRun) -> bool:
+    changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
+    return changed_nothing and run.duration_ms < EARLY_EXIT_MS
+
+
+def _classify_outcome(run: PlannedRun, candidate: QueuedCandidate | None) -> AttemptOutcome:
+    if run.status is None:
+        return "running"
+    if run.status in {"paused", "stopped"}:
+        return "paused"
+    return (
+        "done"
+        if candidate is not None and candidate.accepted and not candidate.rejected
+        else "spent"
+    )
+
+
+def get_vendor(command: str) -> str:
+    """Return the owner of an agent's usage limits: a known client's name, or its program's."""
+    return clients.resolve_logged_spec(command).vendor

@@ -1,0 +1,91 @@
+"""Explain why a remote did not take the commits that were to land, and what to do instead."""
+
+from __future__ import annotations
+
+import re
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
+from waggle.git.remote_errors import Trouble
+from waggle.utils.text import shorten_id
+from waggle.workqueue.integration.branch import parse_landed_candidates
+from waggle.worktree.commits import list_file_changes, open_common_git
+
+_REASONS = {"secret": "it contains a secret", "size": "a file is too large"}
+_NEXT_STEPS = {
+    "full": "Free some space on the remote or raise its quota first.",
+    "readonly": "Make the repository writable on its host first.",
+    "shallow": "Deepen this clone with `git fetch --unshallow` first.",
+}
+
+
+def is_refused(failure: Trouble) -> bool:
+    """Return whether the remote certainly took nothing, and would refuse the same push again."""
+    return failure.refusal is not None or failure.kind in {"denied", "readonly", "layout", "full"}
+
+
+def make_unconfirmed_push_error(remote: str, branch: str, failure: Trouble) -> WaggleError:
+    """Return the error for a push that got no definite answer."""
+    return WaggleError(
+        "unreachable",
+        f"could not confirm that {branch} was updated; {remote}: {failure.text}",
+        f"{failure.next_step} Then run the command again; nothing lands twice.",
+    )
+
+
+def advise_on_refused_push(
+    repository: Repository, failure: Trouble, base: str, tip: str, otherwise: str
+) -> str:
+    """Return the next step after the commits `base..tip` were refused.
+
+    `otherwise` is the step for a rule about the branch, not about the commits or the repository.
+    """
+    see_link = f" See {failure.link}" if failure.link else ""
+    candidate, is_file_named = _find_refused_candidate(repository, failure.text, base, tip)
+    if failure.refusal in CONTENT_CAUSES or (failure.refusal == "other" and is_file_named):
+        reason = f"the host refused it: {_REASONS.get(failure.refusal, 'a file breaks a rule')}"
+        reject = f"`waggle reject {candidate} --reason '{reason}'`; the rest can land then."
+        if failure.refusal == "secret":
+            place = f"at {failure.link}" if failure.link else "on the host"
+            return f"If it is not a secret, allow it {place} first. Otherwise, run {reject}"
+        return f"Run {reject}{see_link}"
+    if failure.refusal in COMMIT_CAUSES:
+        commit_yourself = (
+            f"the tested changes yourself, as the rule requires: on an up-to-date branch, run `git "
+            f"merge --squash {tip[:12]}`, `git commit` and `git push`. waggle recognizes them."
+        )
+        if failure.refusal == "signature":
+            return (
+                "Set up signing with a key that the host knows and run `git config commit.gpgsign "
+                f"true`, so that waggle signs what it lands. Or commit {commit_yourself}{see_link}"
+            )
+        return f"Commit {commit_yourself}{see_link}"
+    if failure.kind == "denied" and failure.refusal is None:
+        otherwise = "Check that `git push` works here with your credentials first."
+    elif "gerrit" in failure.text.lower():
+        otherwise = f"Send it for review with `git push REMOTE {tip[:12]}:refs/for/BRANCH`."
+    return _NEXT_STEPS.get(failure.kind, otherwise) + see_link
+
+
+def _find_refused_candidate(
+    repository: Repository, explanation: str, base: str, tip: str
+) -> tuple[str, bool]:
+    """Return the candidate that the host means, or a placeholder, and whether it names a file."""
+    git, commit_by_candidate = open_common_git(repository), dict[str, str]()
+    for record in git.run_text("log", "-z", "--format=%H %B", f"{base}..{tip}").split("\0"):
+        commit, _, message = record.partition(" ")
+        commit_by_candidate |= dict.fromkeys(parse_landed_candidates([message]), commit)
+    by_path = [
+        candidate
+        for candidate, commit in commit_by_candidate.items()
+        if any(
+            re.search(rf"(?<![\w.-]){re.escape(change.path)}(?![\w/-]|\.\w)", explanation)
+            for change in list_file_changes(repository, f"{commit}^", commit)
+        )
+    ]
+    suspects = by_path or list(commit_by_candidate)
+    by_commit = [item for item in suspects if commit_by_candidate[item][:7] in explanation]
+    if by_commit or by_path or len(suspects) == 1:
+        return shorten_id((by_commit or suspects)[-1]), bool(by_path)  # the oldest comes last
+    return "CANDIDATE", False

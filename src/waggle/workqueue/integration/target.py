@@ -1,0 +1,374 @@
+"""The target branch: finding, fetching and moving it, and reading which candidates it contains."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.git.remote import normalize_url
+from waggle.git.remote_errors import Trouble
+from waggle.git.subprocess_git import Git, GitFailedError
+from waggle.git.transport import classify_push_failure
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.text import format_count, sanitize_line
+from waggle.workqueue.integration import push_errors, remote_branches
+from waggle.workqueue.integration.branch import parse_landed_candidates
+from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
+from waggle.workqueue.integration.model import QueueState
+from waggle.workqueue.settings.test_config import TestOptions
+from waggle.worktree import lfs
+from waggle.worktree.commits import open_common_git
+
+_SETTINGS_FILE = "work.json"
+
+
+class WorkSettings(TestOptions, frozen=True, kw_only=True):
+    """The settings of this device's last worker, which later commands on the queue also use.
+
+    `tests`, `slow_tests` and `setup` include what the target required at the time.
+    """
+
+    onto: str = ""
+    slow_tests: tuple[str, ...] = ()
+    added_setup: str | None = None
+    """The value of `--setup` or "". None if an earlier version saved the settings."""
+
+    @property
+    def branch_tests(self) -> tuple[str, ...]:
+        """All commands that the integration branch must pass."""
+        return tuple(dict.fromkeys((*self.tests, *self.slow_tests)))
+
+
+def load_settings(store_dir: str) -> WorkSettings | None:
+    """Return the settings of the last local worker, or None if none has run."""
+    return read_cache_file(f"{store_dir}/{_SETTINGS_FILE}", WorkSettings)
+
+
+def save_settings(store_dir: str, settings: WorkSettings) -> None:
+    """Store the settings for later commands."""
+    write_private_file(f"{store_dir}/{_SETTINGS_FILE}", msgspec.json.encode(settings).decode())
+
+
+class Target(Struct, frozen=True, kw_only=True):
+    """The branch that candidates land on, either on a remote or only in this repository."""
+
+    name: str
+    """Without `refs/heads/`."""
+    remote: str | None
+    ref: str
+    """The local ref that holds its commit."""
+    commit: str
+    renamed_from: str = ""
+    """The name that was asked for, if the remote has renamed that branch."""
+
+
+def fetch_target_branch(
+    repository: Repository, requested: str, environ: Mapping[str, str], *, expected: str = ""
+) -> Target:
+    """Fetch and return the named branch, or the remote's default branch if no name is given.
+
+    If the remote is unreachable, use its last fetched state. If it has renamed its default branch,
+    follow it. Raise `not_found` if the branch does not exist, or is gone from the remote.
+
+    A branch that is still at the commit `expected` is only listed. Even a fetch of nothing walks
+    the commits of all refs, which include the archived logs.
+    """
+    git = open_common_git(repository)
+    remote = choose_remote(git)
+    name = requested
+    if remote and requested.startswith(f"{remote}/"):
+        name = requested.removeprefix(f"{remote}/")
+    remote_default = _read_remote_default(git, remote) if remote else ""
+    is_default = not name or name == remote_default
+    name = name or remote_default or _read_current_branch(repository)
+    if remote is not None:
+        ref = f"refs/remotes/{remote}/{name}"
+        is_current = (
+            bool(expected)
+            and find_commit(git, ref) == expected
+            and not remote_branches.has_branch_changed(repository, remote, name, expected, environ)
+        )
+        exists = is_current or remote_branches.fetch_branch(repository, remote, name, environ)
+        commit = expected if is_current else find_commit(git, ref)
+        tracked = Target(name=name, remote=remote, ref=ref, commit=commit)
+        if exists and tracked.commit:
+            remote_branches.record_seen_branch(
+                repository.store_dir, ref, tracked.commit, is_default=is_default
+            )
+            return tracked
+        if not exists and (
+            renamed := _follow_renamed_branch(
+                repository, remote, tracked, environ, is_default=is_default
+            )
+        ):
+            return renamed
+    ref = f"refs/heads/{name}"
+    if commit := find_commit(git, ref):
+        return Target(name=name, remote=None, ref=ref, commit=commit)
+    raise WaggleError(
+        "not_found",
+        f"there is no branch {name!r} to land on",
+        "Specify one with --onto. A new repository needs a first commit, and a push if it has a "
+        "remote.",
+    )
+
+
+def choose_remote(git: Git) -> str | None:
+    """Return the remote that has the target branch: `origin`, or else the only one."""
+    remotes = git.run_text("remote").split()
+    return "origin" if "origin" in remotes else remotes[0] if len(remotes) == 1 else None
+
+
+def find_commit(git: Git, ref: str) -> str:
+    """Return the commit of `ref`, or "" if there is none."""
+    return git.run_text(
+        "rev-parse", "--verify", "--quiet", f"{ref}^{{commit}}", ok_statuses=(0, 1, 128)
+    )
+
+
+def _read_remote_default(git: Git, remote: str) -> str:
+    """Return the remote's default branch as git last recorded it, or ""."""
+    prefix = f"refs/remotes/{remote}/"
+    head = git.run_text("symbolic-ref", "--quiet", f"{prefix}HEAD", ok_statuses=(0, 1, 128))
+    return head.removeprefix(prefix)
+
+
+def _read_current_branch(repository: Repository) -> str:
+    arguments = ("symbolic-ref", "--quiet", "--short", "HEAD")
+    return Git(repository.git_dir).run_text(*arguments, ok_statuses=(0, 1, 128)) or "main"
+
+
+def _follow_renamed_branch(
+    repository: Repository,
+    remote: str,
+    missing: Target,
+    environ: Mapping[str, str],
+    *,
+    is_default: bool,
+) -> Target | None:
+    """Return the new name of a branch that `remote` lacks, or None if it never had that branch.
+
+    Only a default branch is followed, and only to a branch that contains its last known commit.
+    Otherwise raise `not_found`.
+    """
+    git, name = open_common_git(repository), missing.name
+    seen = remote_branches.load_seen_branches(repository.store_dir).get(missing.ref)
+    last_commit = missing.commit or (find_commit(git, seen.commit) if seen else "")
+    upstream = git.run_text("for-each-ref", "--format=%(upstream)", f"refs/heads/{name}")
+    was_remote_head = _read_remote_default(git, remote) == name
+    if not (last_commit or was_remote_head or upstream == missing.ref):
+        return None
+    branches = remote_branches.list_remote_branches(repository, remote, environ)
+    if not (last_commit or branches.names):
+        return None  # a clone of an empty repository has an upstream before its first push
+    new_name = branches.likely_target
+    if new_name and (is_default or (seen and seen.was_default)):
+        remote_branches.fetch_branch(repository, remote, new_name, environ)
+        ref = f"refs/remotes/{remote}/{new_name}"
+        commit = find_commit(git, ref)
+        if commit and (not last_commit or _is_ancestor(git, last_commit, commit)):
+            if was_remote_head:
+                git.run("symbolic-ref", f"refs/remotes/{remote}/HEAD", ref)
+            store_dir = repository.store_dir
+            remote_branches.record_seen_branch(
+                store_dir, missing.ref, last_commit or commit, is_default=True
+            )
+            if (settings := load_settings(store_dir)) and settings.onto == name:
+                save_settings(store_dir, replace(settings, onto=new_name))
+            return Target(name=new_name, remote=remote, ref=ref, commit=commit, renamed_from=name)
+    raise remote_branches.make_branch_gone_error(remote, name, last_commit, branches)
+
+
+def _is_ancestor(git: Git, older: str, newer: str) -> bool:
+    arguments = ("merge-base", "--is-ancestor", older, newer)
+    return git.run_with_status(*arguments, ok_statuses=(0, 1, 128))[0] == 0
+
+
+def describe_rename(target: Target) -> str:
+    """Return the notice for a target that was found under a new name."""
+    return f"{target.remote} has renamed {target.renamed_from} to {target.name}; using that"
+
+
+def list_target_warnings(
+    repository: Repository, target: Target, environ: Mapping[str, str], *, is_requested: bool
+) -> list[str]:
+    """Return what the user should know before agents start to build on `target`."""
+    warnings = [describe_rename(target)] if target.renamed_from else []
+    git = open_common_git(repository)
+    if target.remote and not is_requested:
+        default = remote_branches.list_remote_branches(repository, target.remote, environ).default
+        if default and default != target.name:
+            default = sanitize_line(default)
+            warnings.append(
+                f"building on {target.name}, but the default branch of {target.remote} is "
+                f"{default}. To build on that, pass `--onto {default}`"
+            )
+    for name in filter(None, (target.name, target.renamed_from) if target.remote else ()):
+        revisions = ("--ignore-missing", f"refs/heads/{name}", f"^{target.commit}", "--")
+        if count := int(git.run_text("rev-list", "--count", *revisions)):
+            warnings.append(
+                f"{name} has {format_count(count, 'unpushed commit')}, which the agents will not "
+                f"see: they build on {target.remote}/{target.name}. To change that, run "
+                f"`git push {target.remote} {name}:{target.name}`"
+            )
+    return warnings
+
+
+# --- landed candidates ---------------------------------------------------------------------------
+
+
+def list_landed_candidates(
+    repository: Repository, commit: str, queue_state: QueueState, recorded: Iterable[str]
+) -> list[str]:
+    """Return the candidates in `commit`, oldest first, from its trailers and from `recorded`."""
+    if not queue_state.candidates:
+        return []
+    # Do not limit by date: a commit with an old date would hide its ancestors.
+    oldest_base = min(queue_state.candidates.values(), key=lambda candidate: candidate.at).base
+    arguments = ("log", "--reverse", "--topo-order", "--format=%B%x00", "--ignore-missing")
+    filters = ("--fixed-strings", "--grep=Waggle-", commit, f"^{oldest_base}")
+    output = open_common_git(repository).run(*arguments, *filters)
+    messages = output.decode(errors="replace").split("\0")
+    in_history = parse_landed_candidates(messages)
+    # A squashed candidate has no trailer, but a commit that reverts it still applies.
+    squashed = parse_landed_candidates(
+        [
+            *(
+                f"{CANDIDATE_TRAILER}: {candidate}"
+                for candidate in recorded
+                if candidate in queue_state.candidates
+            ),
+            *messages,
+        ]
+    )
+    with_trailer = set(in_history)
+    return [*(candidate for candidate in squashed if candidate not in with_trailer), *in_history]
+
+
+def filter_still_landed(
+    repository: Repository, commit: str, recorded: Sequence[tuple[str, str]]
+) -> list[str]:
+    """Return the recorded candidates whose landing commit is still an ancestor of `commit`."""
+    git, is_ancestor = open_common_git(repository), dict[str, bool]()
+    for _, landed_commit in recorded:
+        if landed_commit not in is_ancestor:
+            is_ancestor[landed_commit] = _is_ancestor(git, landed_commit, commit)
+    return [candidate for candidate, landed_commit in recorded if is_ancestor[landed_commit]]
+
+
+# --- moving branches -----------------------------------------------------------------------------
+
+
+def find_checkout_dir(repository: Repository, ref: str) -> str | None:
+    """Return the directory in which a branch is checked out, or None."""
+    rows = open_common_git(repository).run_text("worktree", "list", "--porcelain").split("\n")
+    directory = None
+    for row in rows:
+        if row.startswith("worktree "):
+            directory = row.removeprefix("worktree ")
+        if row == f"branch {ref}":
+            return directory
+    return None
+
+
+def move_target(
+    repository: Repository, target: Target, tip: str, environ: Mapping[str, str]
+) -> None:
+    """Atomically move the target from the commit that the branch was built on to the tested `tip`.
+
+    Git LFS content is pushed first. Raise `busy` if the target has moved since, `not_allowed` if
+    the remote refuses the push, `unreachable` if the push fails otherwise, and `would_lose` if
+    local changes are in the way.
+    """
+    if target.remote is None:
+        _move_local_branch(repository, target, tip)
+        return
+    ref = f"refs/heads/{target.name}"
+    lease = f"--force-with-lease={ref}:{target.commit}"
+    lfs.push_content_of_commits(repository, target.remote, target.commit, tip, environ)
+    if failure := push_refs(repository, target.remote, {ref: tip}, environ, lease):
+        raise _make_push_error(repository, target.remote, target, tip, failure)
+    open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)
+
+
+def push_refs(
+    repository: Repository,
+    remote: str,
+    refs: Mapping[str, str],
+    environ: Mapping[str, str],
+    *options: str,
+) -> Trouble | None:
+    """Push `refs` (name to commit) to a remote, and return the failure or None on success."""
+    specs = [f"{commit}:{name}" for name, commit in refs.items()]
+    # git refuses to push single refs to a remote that is configured as a mirror.
+    settings = () if "=" in remote else ("-c", f"remote.{remote}.mirror=false")
+    arguments = (*settings, "push", "--porcelain", "--no-follow-tags", *options, remote, *specs)
+    result = remote_branches.run_transfer(repository, environ, *arguments)
+    return None if result.status == 0 else classify_push_failure(result)
+
+
+def find_separate_push_url(repository: Repository, remote: str) -> str | None:
+    """Return the URL that git pushes to, if it is not the repository that git fetches from."""
+    git = open_common_git(repository)
+    push_url = git.run_text("remote", "get-url", "--push", remote)
+    is_same = normalize_url(push_url) == normalize_url(git.run_text("remote", "get-url", remote))
+    return None if is_same else push_url
+
+
+def _make_push_error(
+    repository: Repository, remote: str, target: Target, tip: str, failure: Trouble
+) -> WaggleError:
+    use_pull_request = "`waggle land --as NAME` pushes a branch for a pull request."
+    if failure.kind == "rewound" and find_separate_push_url(repository, remote):
+        return WaggleError(
+            "busy",
+            f"{target.name} is not at the tested commit at the push URL of {remote}, which differs "
+            "from its fetch URL; nothing landed",
+            f"Bring {target.name} to the same commit in both places first. Alternatively, "
+            f"{use_pull_request}",
+        )
+    if failure.kind in {"rewound", "busy"}:
+        problem = "has moved since it was tested"
+        if failure.kind == "busy":
+            problem = f"could not be updated just now ({failure.text})"
+        return WaggleError(
+            "busy",
+            f"{target.name} {problem}; nothing landed",
+            "Run the command again to rebuild the branch on the new target and retest it.",
+        )
+    if not push_errors.is_refused(failure):
+        return push_errors.make_unconfirmed_push_error(remote, target.name, failure)
+    next_step = push_errors.advise_on_refused_push(
+        repository, failure, target.commit, tip, use_pull_request
+    )
+    return WaggleError(
+        "not_allowed",
+        f"{remote} refused the push to {target.name}: {failure.text}",
+        f"Nothing landed. {next_step}",
+    )
+
+
+def _move_local_branch(repository: Repository, target: Target, tip: str) -> None:
+    """Move a local-only branch, and update its working tree if it is checked out."""
+    directory = find_checkout_dir(repository, target.ref)
+    if directory is None:
+        open_common_git(repository).run("update-ref", target.ref, tip, target.commit)
+        return
+    git = Git(
+        open_common_git(repository).run_text("-C", directory, "rev-parse", "--absolute-git-dir"),
+        directory,
+    )
+    try:
+        git.run("merge", "--ff-only", "--quiet", tip)
+    except GitFailedError as error:
+        raise WaggleError(
+            "would_lose",
+            f"{target.name} is checked out in {directory}, where local changes would be "
+            "overwritten",
+            "Nothing landed. Commit or stash those changes, then run the command again.",
+        ) from error

@@ -1,0 +1,9 @@
+"""Moving the target branch to the candidates that may land.
+
+landing              signs the commits that land and moves the target
+landing_plan         decides what may land, and has it tested
+commit_hooks         runs the user's hooks in the sandbox
+pull_request_branch  the branch for `land --as`
+pull_request_text    the description of a pull request
+saved_settings       the test settings for commands that run without a worker
+"""

@@ -1,0 +1,240 @@
+"""Decide what may land: build the commits, and check that they are accepted and tested.
+
+No ref of the user's moves here; landing.py does that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.ranking.verdicts import format_verdict
+from waggle.space import LocalSpace
+from waggle.state.branch import TreeCheck
+from waggle.testrunner.verdict import format_failing
+from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.workqueue.integration.blame import explain_test_count_shortfall
+from waggle.workqueue.integration.branch import build_candidate_commit
+from waggle.workqueue.integration.invited_review import ReviewRules
+from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.integration.model import BranchPrefix, QueuedCandidate, QueueState
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.worktree import commits
+
+_FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
+
+RunTests = Callable[[WorkSettings, BranchPrefix], TreeCheck]
+"""Tests the tip of some commits with the given settings, and logs the run."""
+
+
+class LandingPlan(Struct, frozen=True, kw_only=True):
+    """Tested commits on top of the target, ready to be pushed."""
+
+    tip: str
+    candidates: list[str]
+    already_failing: tuple[str, ...]
+    """Tests that fail on `tip` and are excused because the target failed them too."""
+
+
+def take_tested_snapshot(
+    *,
+    refresh: Callable[[], Snapshot],
+    load_settings: Callable[[], WorkSettings],
+    run_tests: RunTests,
+    sync: Callable[[], object],
+) -> Snapshot:
+    """Return a snapshot whose branch may land, testing it first if necessary.
+
+    `refresh` takes a snapshot, which may add tests to the settings. Raise `failed` if the branch
+    may not land, and `busy` if it changed while the tests ran.
+    """
+    snapshot = refresh()
+    _require_unblocked_branch(snapshot)
+    settings = load_settings()
+    if not snapshot.branch.commits or snapshot.is_cleared_to_land or not settings.branch_tests:
+        return snapshot
+    _require_tests_passed(run_tests(settings, snapshot.get_prefix(len(snapshot.branch.commits))))
+    # A passing run is not enough: the snapshot also compares the number of tests.
+    sync()
+    fresh = refresh()
+    _require_unblocked_branch(fresh)
+    if fresh.is_cleared_to_land:
+        return fresh
+    if fresh.tip != snapshot.tip:
+        raise WaggleError(
+            "busy",
+            f"nothing landed: {fresh.target.name} or the queue changed while the tests ran",
+            "Run the command again to test the current branch.",
+        )
+    raise WaggleError(
+        "failed",
+        "nothing landed: the branch runs fewer tests than expected from the target and its "
+        "candidates",
+        _FIND_CULPRIT_HINT,
+    )
+
+
+def plan_and_test_candidate_landing(
+    space: LocalSpace,
+    repository: Repository,
+    snapshot: Snapshot,
+    candidate: str,
+    settings: WorkSettings,
+    run_tests: RunTests,
+) -> LandingPlan:
+    """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
+    base = snapshot.target.commit
+    candidates = [*_list_unlanded_dependencies(snapshot.for_review_branch(), candidate), candidate]
+    tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
+    tree = commits.get_tree_id(repository, tip)
+    if settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree):
+        prefix = BranchPrefix(
+            onto=base,
+            tip=tip,
+            candidates=tuple(snapshot.queue.candidates[item] for item in candidates),
+            has_failed=tree in snapshot.queue.failing,
+        )
+        _require_tests_passed(run_tests(settings, prefix))
+    queue = load_queue_state(space, settings.branch_tests)
+    if shortfall := explain_test_count_shortfall(queue, snapshot.trees[0], tree, candidates):
+        raise WaggleError(
+            "failed",
+            f"nothing was pushed: {shortfall} with {shorten_id(candidate)} on "
+            f"{snapshot.target.name}",
+            "A test may shadow another of the same name. Run `waggle work` to have an agent "
+            "rebase it.",
+        )
+    return LandingPlan(tip=tip, candidates=candidates, already_failing=queue.excused.get(tree, ()))
+
+
+def merge_race_candidate(
+    space: LocalSpace,
+    repository: Repository,
+    candidate: str,
+    *,
+    race_base: str | None,
+    head: str,
+    settings: WorkSettings,
+    run_tests: RunTests,
+) -> str:
+    """Merge a race's `candidate` onto `head` and return the tip.
+
+    The tip is tested if `head` has moved, or if there are slow tests, which a race does not run.
+    """
+    queue = load_queue_state(space, settings.branch_tests)
+    tip = _merge_candidates_onto(queue, repository, head, [candidate])
+    winner = queue.candidates[candidate]
+    _require_accepted_or_approved(winner)
+    if winner.is_from_invited and not winner.approved:
+        paths = MergeCache(repository).get_changed_paths(head, tip)
+        if reason := ReviewRules(repository, queue, head).explain_required_review(winner, paths):
+            name = shorten_id(candidate)
+            raise WaggleError(
+                "failed",
+                f"nothing landed: candidate {name} needs a review: {sanitize_line(reason, 300)}",
+                f"Read `waggle diff {name}`, run `waggle approve {name}`, then `waggle land`.",
+            )
+    if settings.slow_tests or (head != race_base and settings.tests):
+        prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
+        _require_tests_passed(run_tests(settings, prefix))
+    return tip
+
+
+def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> int:
+    """Count the open tasks with a candidate in review, apart from those of `included`."""
+    queue = snapshot.queue
+    tasks = {candidate.task for candidate in queue.candidates.values() if candidate.awaits_review}
+    tasks -= {
+        *snapshot.branch.candidate_by_task,
+        *(queue.candidates[candidate].task for candidate in included),
+    }
+    return sum(task in queue.tasks and not queue.tasks[task].dropped for task in tasks)
+
+
+def _require_tests_passed(check: TreeCheck) -> None:
+    if check.exit:
+        raise WaggleError(
+            "failed",
+            f"nothing landed: {format_failing(check.failing)} on the branch",
+            _FIND_CULPRIT_HINT,
+        )
+
+
+def _require_unblocked_branch(snapshot: Snapshot) -> None:
+    if snapshot.branch.blocked_reason:
+        raise WaggleError(
+            "failed",
+            f"nothing landed: {snapshot.branch.blocked_reason}",
+            "Revert it manually with `git revert`, or approve the candidate again.",
+        )
+    for candidate in snapshot.branch.candidates:
+        _require_accepted_or_approved(snapshot.queue.candidates[candidate])
+
+
+def _require_accepted_or_approved(candidate: QueuedCandidate) -> None:
+    """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
+    if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
+        return
+    name, verdict = shorten_id(candidate.id), sanitize_line(format_verdict(candidate.verdict), 300)
+    raise WaggleError(
+        "failed",
+        f"nothing landed: candidate {name} is not accepted ({verdict})",
+        f"Read `waggle diff {name}`, run `waggle approve {name}` or"
+        f" `waggle reject {name} --reason TEXT`, then `waggle land`.",
+    )
+
+
+def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[str]:
+    """Return the candidates that a candidate depends on and the target lacks, in branch order."""
+    queue, branch = snapshot.queue, snapshot.branch
+    required = set[str]()
+    pending = [queue.candidates[candidate_id].task] if candidate_id in queue.candidates else []
+    while pending:
+        task = queue.tasks.get(pending.pop())
+        for item in task.depends if task else ():
+            if item not in required:
+                required.add(item)
+                pending.append(item)
+    return [item for item in branch.candidates if queue.candidates[item].task in required]
+
+
+def _merge_candidates_onto(
+    queue: QueueState, repository: Repository, onto: str, candidates: Sequence[str]
+) -> str:
+    """Merge `candidates` onto a commit and return the new tip."""
+    tree = MergeCache(repository).create_memory_tree(onto)
+    new_commits: list[NewCommit] = []
+    for candidate_id in candidates:
+        new_commit = _build_merge_commit(queue, candidate_id, tree)
+        if new_commit is not None:
+            new_commits.append(new_commit)
+    written = write_commits(repository, onto, new_commits)
+    return written[-1].commit if written else onto
+
+
+def _build_merge_commit(queue: QueueState, candidate_id: str, tree: MemoryTree) -> NewCommit | None:
+    candidate = queue.candidates.get(candidate_id)
+    if candidate is None:
+        raise WaggleError(
+            "not_found",
+            f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do not "
+            "trust",
+            "Inspect it with `waggle show`. To accept a device's candidates, run `waggle members "
+            "trust`.",
+        )
+    changes = tree.merge(candidate.base, candidate.commit)
+    if isinstance(changes, MergeConflict):
+        raise WaggleError(
+            "failed",
+            f"{shorten_id(candidate_id)} now conflicts with the target: "
+            f"{format_truncated_list(changes.paths, 5)}",
+            "Nothing was changed. Run `waggle work` to have an agent rebase it.",
+        )
+    return (
+        build_candidate_commit(queue.tasks[candidate.task], candidate, changes) if changes else None
+    )

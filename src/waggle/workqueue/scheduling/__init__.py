@@ -1,0 +1,15 @@
+"""What a worker does next: which task, which agent and which start commit.
+
+scheduler          a worker's decisions, as pure functions
+snapshot           that state together with the branches built from it
+task_states        marks tasks as done or reopens them
+leaderboard        reads and ranks one task's candidates
+status_cache       the last snapshot, stored for commands that must be fast
+decision_log       explains those decisions in the debug log
+attempt_planner    chooses the agent for a task's next attempt
+start_point        chooses the commit that an attempt starts from
+obsolete_attempts  whether a running attempt has become pointless
+checkpoint_sync    shares unfinished work with other devices
+budget             what the agents have spent, with estimates for runs that were cut short
+contention         how rival claims on a task or a tree take turns
+"""

@@ -1,0 +1,258 @@
+"""Choose the agent, the initial change and the extra prompt for a task's next attempt."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from waggle.agents.clients import clients
+from waggle.agents.races.resume import format_answers
+from waggle.space import LocalSpace
+from waggle.state.costs import rank_agents_by_price
+from waggle.testrunner.runner import TestEnvironment
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.failure_output import format_output_for_prompt
+from waggle.workqueue.integration.loader import get_vendor
+from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedCandidate, QueuedTask
+from waggle.workqueue.scheduling.checkpoint_sync import (
+    find_readable_checkpoint,
+    list_interrupted_attempts,
+)
+from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_dependency_candidates
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_point import StartPoint
+from waggle.worktree import commits
+from waggle.worktree.diff import format_diff_for_prompt
+
+T = TypeVar("T")
+FRESH_START_FAILURES = 2
+"""After this many failures the next attempt starts from scratch, with another client if possible.
+"""
+REPORTED_FAILURES_MAX = 3
+"""The number of earlier failed attempts that are described in the prompt."""
+_INTERRUPTED_PROMPT = """\
+
+
+An earlier attempt at this task was interrupted, and its changes may already be in your directory.
+Check what is there, and do only what is missing."""
+_REBASE_PROMPT = """\
+
+
+This task was done before, but that change no longer works with later changes: {why}.
+Make the same change so that it works with the current code. The old change was:
+
+{change}"""
+
+
+class AttemptPlanner:
+    """Plans attempts on this device."""
+
+    def __init__(
+        self, space: LocalSpace, test_env: TestEnvironment, random_below: Callable[[int], int]
+    ) -> None:
+        """Store the dependencies. `random_below(n)` returns a random integer below `n`."""
+        self._space = space
+        self._test_env = test_env
+        self._random_below = random_below
+
+    def plan_attempt(
+        self,
+        snapshot: Snapshot,
+        scheduled: ScheduledTask,
+        start: StartPoint,
+        available: Sequence[str],
+        busy: Collection[str] = (),
+        joined_attempt: Attempt | None = None,
+    ) -> AttemptPlan:
+        """Plan an attempt that starts at `start` and uses one of the `available` agents.
+
+        `busy` lists the agent of each local run, so that the load is spread evenly. If
+        `joined_attempt` is given, the new attempt runs alongside it, from scratch and with another
+        client if possible.
+        """
+        queue_state, task = snapshot.queue, snapshot.queue.tasks[scheduled.task]
+        earlier_attempts = [earlier for earlier in queue_state.attempts if earlier.task == task.id]
+        if scheduled.is_revision:
+            revised = queue_state.candidates[scheduled.candidate or ""]
+            return self._plan_revision(snapshot, revised, earlier_attempts, available, busy)
+        earlier_attempts = [earlier for earlier in earlier_attempts if not earlier.revises]
+        failed = [earlier for earlier in earlier_attempts if earlier.outcome == "spent"]
+        answered = None if joined_attempt else _find_answered_attempt(earlier_attempts)
+        # The client that asked can resume its conversation.
+        askers = [spec for spec in available if answered and get_vendor(spec) == answered.vendor]
+        plan = AttemptPlan(
+            task=task.id,
+            agent=self._choose_agent(
+                task,
+                [*failed, joined_attempt] if joined_attempt else failed,
+                askers or available,
+                busy,
+            ),
+            base=start.commit,
+            based_on=tuple(sorted(get_dependency_candidates(snapshot.review_branch, task))),
+            held_for=start.held_for,
+            answered=answered.question if answered else None,
+            joins_agent=joined_attempt.agent if joined_attempt else "",
+        )
+        questions = [attempt.question for attempt in earlier_attempts if attempt.question]
+        answers = "" if answered else format_answers(questions)
+        if scheduled.candidate_to_rebase is not None:
+            old = queue_state.candidates[scheduled.candidate_to_rebase]
+            promised = old.promised_tests if old.verdict else None
+            return replace(
+                plan,
+                rebases=old.id,
+                extra_prompt=answers + self._describe_rebase(snapshot, old),
+                message=old.message,
+                promised_tests=promised,
+            )
+        initial_change = (
+            None
+            if joined_attempt
+            else self._find_change_to_continue(snapshot, earlier_attempts, scheduled.failures)
+        )
+        last = max(earlier_attempts, key=lambda attempt: attempt.at, default=None)
+        extra_prompt = answers + _describe_failures(failed)
+        if initial_change and last and last.is_interrupted:
+            extra_prompt += _INTERRUPTED_PROMPT
+        return replace(
+            plan,
+            initial_change=initial_change,
+            continues_unfinished=last is not None and last.is_unfinished,
+            extra_prompt=extra_prompt,
+        )
+
+    def _describe_rebase(self, snapshot: Snapshot, old: QueuedCandidate) -> str:
+        """Return the part of a prompt that asks for a rebase of `old`, and says why."""
+        reason = snapshot.review_branch.excluded.get(old.id, "")
+        change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
+        output = format_output_for_prompt(old.blame.output) if old.breaks and old.blame else ""
+        return _REBASE_PROMPT.format(why=reason, change=change) + output
+
+    def _plan_revision(
+        self,
+        snapshot: Snapshot,
+        revised: QueuedCandidate,
+        earlier_attempts: Sequence[Attempt],
+        available: Sequence[str],
+        busy: Collection[str],
+    ) -> AttemptPlan:
+        """Plan a revision of a candidate, by the agent that made it if that one is available."""
+        task = snapshot.queue.tasks[revised.task]
+        author = next((item for item in earlier_attempts if item.candidate == revised.id), None)
+        same_command = [
+            spec for spec in available if author and clients.abbreviate_home(spec) == author.command
+        ]
+        same_client = [spec for spec in available if author and get_vendor(spec) == author.vendor]
+        failed = [
+            item
+            for item in earlier_attempts
+            if item.revises == revised.id and item.outcome == "spent"
+        ]
+        questions = [attempt.question for attempt in earlier_attempts if attempt.question]
+        return AttemptPlan(
+            task=task.id,
+            agent=self._choose_agent(task, (), same_command or same_client or available, busy),
+            base=revised.base,
+            based_on=tuple(sorted(author.based_on)) if author else (),
+            held_for=revised.held_for,
+            extra_prompt=format_answers(questions) + _describe_failures(failed),
+            message=revised.message,
+            revises=revised.id,
+            feedback=snapshot.queue.revisions[revised.id].feedback,
+        )
+
+    def plan_race(
+        self, plan: AttemptPlan, count: int, available: Sequence[str]
+    ) -> list[AttemptPlan]:
+        """Return plans for `count` agents to attempt one task, preferring different clients."""
+        others = [agent for agent in available if agent != plan.agent]
+        order = [plan.agent, *others]
+        return [
+            replace(plan, agent=order[index % len(order)], is_race=True) for index in range(count)
+        ]
+
+    def _choose_agent(
+        self,
+        task: QueuedTask,
+        tried: Sequence[Attempt],
+        available: Sequence[str],
+        busy: Collection[str],
+    ) -> str:
+        """Choose the task's assignee, or else the cheapest of the least busy agents.
+
+        Clients that already failed at this task are skipped as long as another one is available.
+        """
+        assignee = task.assignee
+        assigned = [
+            item
+            for item in available
+            if assignee and clients.resolve_logged_spec(item).name == assignee
+        ]
+        failed = {item.vendor for item in tried}
+        choices = (
+            assigned
+            or [item for item in available if get_vendor(item) not in failed]
+            or [*available]
+        )
+        running = Counter(busy)
+        least = min(running[item] for item in choices)
+        choices = [item for item in choices if running[item] == least]
+        db = self._space.refresh_view()
+        priced = rank_agents_by_price(
+            db, task.labels, get_trusted_replicas(db, self._space.replica)
+        )
+        order = [item.agent for item in priced if item.microusd is not None]
+        with_prices = [item for item in choices if clients.abbreviate_home(item) in order]
+        if with_prices:
+            return min(with_prices, key=lambda item: order.index(clients.abbreviate_home(item)))
+        return self.choose_random_element(choices)
+
+    def _find_change_to_continue(
+        self, snapshot: Snapshot, earlier_attempts: Sequence[Attempt], failures: int
+    ) -> tuple[str, str] | None:
+        """Return the change to continue: a killed agent's checkpoint, or the last failed one."""
+        last = max(earlier_attempts, key=lambda item: item.at, default=None)
+        if last is None:
+            return None
+        if last.is_interrupted:
+            interrupted = list_interrupted_attempts(earlier_attempts)
+            found = (find_readable_checkpoint(self._space, attempt) for attempt in interrupted)
+            if (checkpoint := next(filter(None, found), None)) is None:
+                return None
+            git = commits.open_common_git(self._space.repository)
+            return git.run_text("rev-parse", f"{checkpoint}^"), checkpoint
+        candidates = snapshot.queue.candidates.values()
+        if last.outcome == "asked":
+            author = f"{last.replica}/{last.agent}"
+            own = (item for item in candidates if (item.task, item.author) == (last.task, author))
+            return next(((item.base, item.commit) for item in own if item.at > last.at), None)
+        failed = [
+            item for item in candidates
+            if item.task == last.task and not item.accepted and not item.rejected
+        ]  # fmt: skip
+        best = max(failed, key=lambda item: item.at, default=None)
+        return (best.base, best.commit) if best and 0 < failures < FRESH_START_FAILURES else None
+
+    def choose_random_element(self, choices: Sequence[T]) -> T:
+        """Return a random element of `choices`."""
+        return choices[self._random_below(len(choices))]
+
+
+def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
+    """Return the latest attempt if it ended with a question that has been answered since."""
+    last = max(attempts, key=lambda attempt: attempt.at, default=None)
+    return last if last and last.question and last.question.answer is not None else None
+
+
+def _describe_failures(failed: Sequence[Attempt]) -> str:
+    """Return the part of a prompt that says why earlier attempts failed."""
+    listed = ""
+    for attempt in failed[-REPORTED_FAILURES_MAX:]:
+        reason, _, output = attempt.note.partition("\n")
+        if reason:
+            listed += f"\n- {attempt.agent}: {reason}{format_output_for_prompt(output)}"
+    return f"\n\nEarlier attempts at this task failed:{listed}" if listed else ""

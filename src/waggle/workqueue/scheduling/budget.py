@@ -1,0 +1,80 @@
+"""What the agents have spent, as it counts against a budget.
+
+Claude Code reports its cost only when it exits, so a run that is in progress, has crashed or was
+killed has tokens but no price. The budget must not treat such a run as free, so it estimates one.
+The estimate is never stored or shown as a cost.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+
+from waggle.agents.clients import clients
+from waggle.errors import WaggleError
+from waggle.state.query_costs import list_query_usage
+from waggle.state.runs import Usage, list_run_usage
+
+ASSUMED_MICROUSD_PER_TOKEN = 5
+"""The rate for Claude Code until one of its runs has reported a cost: $5 per million tokens."""
+_CLIENTS_WITHOUT_PRICES = frozenset({"codex", "copilot", "cursor", "gemini", "qwen"})
+
+
+def compute_budget_use(
+    db: sqlite3.Connection, replicas: Collection[str], *, since_ms: int = 0, task: str | None = None
+) -> int:
+    """Return what `replicas` have spent since `since_ms` or on `task`, in microdollars."""
+
+    def list_usage(since_ms: int, task: str | None) -> list[Usage]:
+        usages = [*list_run_usage(db, since_ms, task), *list_query_usage(db, since_ms, task)]
+        return [usage for usage in usages if usage.replica in replicas]
+
+    usages = list_usage(since_ms, task)
+    unpriced = [usage for usage in usages if _count_unpriced_tokens(usage)]
+    estimate = estimate_microusd(unpriced, list_usage(0, None)) if unpriced else 0
+    return sum(usage.cost_microusd or 0 for usage in usages) + estimate
+
+
+def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> int:
+    """Price the tokens of `unpriced` at each agent's average rate in `history`, if it has one."""
+    tokens, costs, unpriced_tokens = Counter[str](), Counter[str](), Counter[str]()
+    for usage in history:
+        if usage.tokens and usage.cost_microusd:
+            tokens[usage.command] += max(1, usage.tokens - usage.unpriced_tokens)
+            costs[usage.command] += usage.cost_microusd
+    for usage in unpriced:
+        unpriced_tokens[usage.command] += _count_unpriced_tokens(usage)
+    return sum(
+        count * costs[command] // tokens[command]
+        if tokens[command]
+        else count * ASSUMED_MICROUSD_PER_TOKEN * (_find_client(command) == "claude")
+        for command, count in unpriced_tokens.items()
+    )
+
+
+def describe_unlimited_agents(agents: Iterable[str]) -> str | None:
+    """Return a warning that names the `agents` that never report a cost, if there are any."""
+    commands = map(clients.resolve_agent_spec, agents)
+    names = dict.fromkeys(
+        command.name
+        for command in commands
+        if command.output_format is None or command.client in _CLIENTS_WITHOUT_PRICES
+    )
+    if not names:
+        return None
+    return (
+        f"the budget cannot count agents that report no cost: {', '.join(names)}; "
+        "limit them with --until or with their provider's spending limit"
+    )
+
+
+def _count_unpriced_tokens(usage: Usage) -> int:
+    return usage.unpriced_tokens if usage.cost_microusd else usage.tokens or 0
+
+
+def _find_client(command: str) -> str | None:
+    try:
+        return clients.resolve_logged_spec(command).client
+    except WaggleError:  # another device logged an invalid command line
+        return None

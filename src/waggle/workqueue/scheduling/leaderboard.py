@@ -1,0 +1,149 @@
+"""Read a task's candidates and their ranking from this device's data.
+
+`status` needs only this module, so it does not import the rest of the queue.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+
+import msgspec
+
+from waggle.errors import WaggleError
+from waggle.ranking import ballot, candidates, outcome
+from waggle.ranking.ballot import Ballot, Standing
+from waggle.ranking.outcome import Outcome
+from waggle.ranking.rules import DEFAULT_RULE
+from waggle.space import LocalSpace
+from waggle.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.utils.ids import get_writer_replica
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.scheduling.status_cache import find_accepted_candidate
+
+
+def load_ballot(space: LocalSpace, task: str) -> Ballot:
+    """Return a task's candidates with all the evidence that this device has about them."""
+    db = space.refresh_view()
+    for stored_task in list_tasks_by_id(db, [task]):
+        return _read_ballot(space, db, task, stored_task.body.base)
+    return ballot.read_ballot(db, task, get_trusted_replicas(db, space.replica), space.replica)
+
+
+def _read_ballot(
+    space: LocalSpace,
+    db: sqlite3.Connection,
+    task: str,
+    base: str | None,
+    *,
+    with_track_records: bool = True,
+) -> Ballot:
+    """Read a ballot in which every candidate is compared with the task's base commit.
+
+    The base that an author declares is ignored, because the change against the task's base is what
+    is tested, shown and applied. The exception is a queue candidate from a trusted device. It
+    builds on other candidates, whose changes would otherwise be shown as its own.
+    """
+    trusted = get_trusted_replicas(db, space.replica)
+    stored_ballot = ballot.read_ballot(
+        db, task, trusted, space.replica, with_track_records=with_track_records
+    )
+
+    def correct_base(candidate: Standing) -> Standing:
+        if candidate.base in {base, None}:
+            return candidate
+        is_base_trusted = (
+            candidates.get_origin(db, candidate.id).worked
+            and get_writer_replica(candidate.author) in trusted
+        )
+        if is_base_trusted and space.objects.is_object_readable(candidate.base or ""):
+            return candidate
+        return msgspec.structs.replace(candidate, base=base)
+
+    return msgspec.structs.replace(
+        stored_ballot, candidates=tuple(map(correct_base, stored_ballot.candidates))
+    )
+
+
+def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
+    """Rank a task's candidates by `rule`, or else by the task's rule or the default.
+
+    `task` is an id or a unique prefix. Raises `not_found`, `ambiguous` or `invalid`.
+    """
+    return _rank_candidates(space, task, rule, with_track_records=True)
+
+
+def find_leader(space: LocalSpace, task: str) -> tuple[Standing | None, list[Standing]]:
+    """Return the winner of `rank_candidates`, and the ranked candidates in no particular order.
+
+    Track records are computed only if they can change the winner, so do not show the voter groups.
+    """
+    ranked = _rank_candidates(space, task, None, with_track_records=False)
+    if len(ranked.places) > 1 and ranked.places[0].by != outcome.ON_BRANCH:
+        ranked = rank_candidates(space, task)
+    return ranked.winner, [place.candidate for place in ranked.places]
+
+
+def _rank_candidates(
+    space: LocalSpace, task: str, rule: str | None, *, with_track_records: bool
+) -> Outcome:
+    db = space.refresh_view()
+    stored_task = find_task(db, task)
+    warning = ""
+    try:
+        stages = outcome.parse_rule_expression(rule or stored_task.body.rule or DEFAULT_RULE)
+    except WaggleError:
+        if rule:
+            raise
+        # The task's rule may be invalid, or may come from a newer version of waggle.
+        stages, warning = (
+            outcome.parse_rule_expression(DEFAULT_RULE),
+            "; this version of waggle does not support the task's rule",
+        )
+    first_approvals = None
+    if stored_task.body.electorate:
+        first_approvals = ballot.count_first_approvals(
+            db, stored_task.id, stored_task.body.electorate
+        )
+    task_ballot = _read_ballot(
+        space, db, stored_task.id, stored_task.body.base, with_track_records=with_track_records
+    )
+    prefers_branch = not rule and len(task_ballot.candidates) > 1
+    ranked = outcome.rank_candidates(
+        task_ballot,
+        stages,
+        first_approvals=first_approvals,
+        forked=space.updater.forked,
+        on_branch=find_accepted_candidate(space.store_dir, stored_task.id)
+        if prefers_branch
+        else None,
+    )
+    return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
+
+
+def require_candidate_files(space: LocalSpace, *candidates: Standing | None) -> None:
+    """Raise `not_found` if the files of one of `candidates` exist only on another device."""
+    for candidate in candidates:
+        if (
+            candidate is not None
+            and candidate.commit
+            and not space.objects.is_object_readable(candidate.commit)
+        ):
+            raise WaggleError(
+                "not_found",
+                f"the files of {candidate.name}'s candidate are only on the device that created "
+                "it, because they are based on unpushed commits",
+                "On that device, push those commits or run `waggle sync --unpushed`. Then run "
+                "`waggle sync` on both devices.",
+            )
+
+
+def require_base_commit(space: LocalSpace, task: Task) -> None:
+    """Raise `not_found` if the task's base commit exists only on other devices."""
+    base = task.body.base
+    if base is not None and not space.objects.is_object_readable(base):
+        raise WaggleError(
+            "not_found",
+            f"the task's base commit {base[:12]} is not in this clone",
+            f"Run `git fetch origin {base}` and try again. If no remote has it, the task's author "
+            "must `git push` first.",
+        )

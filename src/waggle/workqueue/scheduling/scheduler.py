@@ -1,0 +1,558 @@
+"""A worker's scheduling decisions, as pure functions of the queue's state and the branch.
+
+Task states are derived, never stored, so every device computes the same states from the same
+entries. Times are arguments, so a whole queue run can be simulated instantly.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import format_count
+from waggle.workqueue.integration.branch import Branch
+from waggle.workqueue.integration.merge_order import list_prerequisites
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
+
+ATTEMPTS_MAX = 3
+"""A task fails after this many failed attempts. Editing the task resets the count."""
+CLOSED_PULLS_MAX = 3
+"""A task also fails once people have closed this many of its pull requests."""
+CONFLICTS_PER_FAILURE = 2
+"""This many passing candidates that cannot be merged count as one failed attempt."""
+KILLS_PER_FAILURE = 3
+"""This many attempts that were killed at the same checkpoint count as one failed attempt."""
+RETRY_DELAYS_MS = (60_000, 300_000, 1_800_000)
+"""The delay before a retry after a task's first, second and each later failure."""
+VENDOR_BACKOFF_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
+"""Increasing delays for a client whose runs keep ending immediately without changes."""
+VENDOR_BACKOFF_MS_MIN = 30_000
+"""The shortest delay, for a client whose limit should already have ended."""
+EARLY_EXITS_MAX = 2
+"""After this many such runs in a row, the client is assumed to be at a usage limit."""
+JOIN_DELAY_MS = 120_000
+"""No agent joins an attempt before this much time, so that quick tasks are not paid for twice."""
+REBASE_DELAY_MS = 60_000
+"""The delay of a rebase while another candidate with the same conflict is being rebased. Two
+concurrent rebases would conflict with each other.
+"""
+ENTANGLED_REBASES_MIN = 2
+ENTANGLED_SHARE = 1 / 3
+"""Tasks are not independent if this share of them needed a rebase."""
+DURATION_SAMPLES_MIN = 3
+"""The number of accepted attempts needed to estimate how long a client usually takes."""
+
+TaskState = Literal[
+    "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"
+]
+
+
+class ScheduledTask(Struct, frozen=True, kw_only=True):
+    """A task's state, and what its next attempt would be."""
+
+    task: str
+    state: TaskState
+    reason: str = ""
+    """Briefly, what it is waiting for, or why it or its last attempt failed."""
+    waits_for: tuple[str, ...] = ()
+    """Its dependencies that are not done."""
+    candidate: str | None = None
+    """The candidate that is accepted or awaits approval."""
+    ready_ms: int = 0
+    """The earliest start of its next attempt, if it is backing off after a failure."""
+    failures: int = 0
+    """The number of failed attempts on the current candidates of its dependencies."""
+    candidate_to_rebase: str | None = None
+    """A candidate that cannot be merged and that no agent has tried to rebase."""
+    is_revision: bool = False
+    """Whether its next attempt revises `candidate` in response to feedback."""
+    shares_target_failure: bool = False
+    """Whether it has failed only as the target does, and so is retried once that changes."""
+
+    @property
+    def is_retry(self) -> bool:
+        """Whether its next attempt follows a failed one and is not a rebase."""
+        return self.failures > 0 and self.candidate_to_rebase is None
+
+
+def compute_task_states(
+    queue_state: QueueState, accepted: Branch, now_ms: int, with_review: Branch | None = None
+) -> dict[str, ScheduledTask]:
+    """Return the state of each task, given `waggle/next` and `waggle/review`."""
+    branch = with_review or accepted
+    attempts: dict[str, list[Attempt]] = {}
+    for item in queue_state.attempts:
+        attempts.setdefault(item.task, []).append(item)
+    candidate_ids: dict[str, list[str]] = {}
+    for queued in queue_state.candidates.values():
+        candidate_ids.setdefault(queued.task, []).append(queued.id)
+    states = {
+        task.id: _compute_task_state(
+            queue_state,
+            branch,
+            task,
+            attempts.get(task.id, ()),
+            candidate_ids.get(task.id, ()),
+            now_ms,
+        )
+        for task in queue_state.tasks.values()
+    }
+    states |= _compute_review_task_states(queue_state, accepted, branch)
+    states |= _compute_revision_states(queue_state, branch, states, attempts, now_ms)
+    active_rebases = map_exclusions_to_claimed_tasks(queue_state, branch)
+    return {
+        task: replace(
+            item,
+            ready_ms=now_ms + REBASE_DELAY_MS,
+            reason="waiting for another candidate to be rebased first",
+        )
+        if item.candidate_to_rebase
+        and item.state == "ready"
+        and branch.excluded[item.candidate_to_rebase] in active_rebases
+        else item
+        for task, item in states.items()
+    }
+
+
+def _compute_review_task_states(
+    queue_state: QueueState, accepted: Branch, with_review: Branch
+) -> dict[str, ScheduledTask]:
+    """Return the states of the tasks that are only on `waggle/review`: in review, or held."""
+    states: dict[str, ScheduledTask] = {}
+    in_review: list[str] = []
+    for task, candidate in with_review.candidate_by_task.items():  # in the order of merging
+        if task in accepted.candidate_by_task:
+            continue
+        queued = queue_state.candidates[candidate]
+        if queued.awaits_review:
+            in_review.append(task)
+            states[task] = ScheduledTask(
+                task=task, state="review", candidate=candidate, reason=queued.review
+            )
+            continue
+        needed = (
+            states[other] for other in list_prerequisites(queue_state, queued) if other in states
+        )
+        blockers = [task for other in needed for task in other.waits_for or (other.task,)]
+        states[task] = ScheduledTask(
+            task=task,
+            state="waiting",
+            candidate=candidate,
+            # Without a prerequisite, it is here because it merges only on top of one of them.
+            waits_for=tuple(dict.fromkeys(blockers or in_review)),
+            reason="finished; it lands once the changes that it is based on are approved",
+        )
+    return states
+
+
+def _compute_revision_states(
+    queue_state: QueueState,
+    branch: Branch,
+    states: Mapping[str, ScheduledTask],
+    attempts: Mapping[str, Sequence[Attempt]],
+    now_ms: int,
+) -> dict[str, ScheduledTask]:
+    """Return the states of the tasks whose candidate is on the branch and awaits a revision."""
+    revising = {}
+    for scheduled in states.values() if queue_state.revisions else ():
+        task = queue_state.tasks[scheduled.task]
+        revision = queue_state.revisions.get(scheduled.candidate or "")
+        if revision is None or revision.state != "pending" or scheduled.candidate in branch.landed:
+            continue
+        state: TaskState = "ready"
+        has_review = any(feedback.source == "review" for feedback in revision.feedback)
+        reason = "a reviewer requested changes" if has_review else "CI failed"
+        holder = queue_state.holders.get(task.id)
+        if holder is not None and holder.blocks_workers(task, now_ms):
+            state, reason = "running", holder.writer
+        elif question := _find_open_question(task, attempts.get(task.id, ())):
+            state, reason = "needs_input", question
+        elif task.hold:
+            state, reason = "waiting", task.hold
+        revising[task.id] = replace(
+            scheduled, state=state, reason=reason, waits_for=(), is_revision=True
+        )
+    return revising
+
+
+def map_exclusions_to_claimed_tasks(queue_state: QueueState, branch: Branch) -> dict[str, str]:
+    """Map each reason for excluding a candidate to the first such task that a worker claimed."""
+    excluded = {
+        (reason, queue_state.candidates[item].task) for item, reason in branch.excluded.items()
+    }
+    claimed = [
+        (queue_state.holders[task].since_ms, task, reason)
+        for reason, task in excluded
+        if task in queue_state.holders and queue_state.holders[task].is_worker
+    ]
+    return {reason: task for _, task, reason in sorted(claimed, reverse=True)}
+
+
+def _compute_task_state(
+    queue_state: QueueState,
+    branch: Branch,
+    task: QueuedTask,
+    attempts: Sequence[Attempt],
+    candidate_ids: Sequence[str],
+    now_ms: int,
+) -> ScheduledTask:
+    if task.dropped:
+        return ScheduledTask(task=task.id, state="dropped")
+    if task.id in branch.candidate_by_task:
+        return ScheduledTask(
+            task=task.id, state="done", candidate=branch.candidate_by_task[task.id] or None
+        )
+    missing = tuple(item for item in task.depends if item not in branch.candidate_by_task)
+    if missing or task.hold:
+        return ScheduledTask(
+            task=task.id,
+            state="waiting",
+            waits_for=missing,
+            reason=task.hold or _describe_missing_dependencies(queue_state, missing),
+        )
+    if held_candidate := _find_held_candidate(queue_state, branch, candidate_ids):
+        blockers = tuple(
+            other for other in held_candidate.held_for if other not in branch.candidate_by_task
+        )
+        return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
+    if task.closed_pulls >= CLOSED_PULLS_MAX:
+        reason = f"{task.closed_pulls} pull requests were closed without being merged"
+        return ScheduledTask(task=task.id, state="failed", reason=reason)
+    attempts = [attempt for attempt in attempts if not attempt.revises]
+    return _compute_unblocked_task_state(queue_state, branch, task, attempts, candidate_ids, now_ms)
+
+
+def _compute_unblocked_task_state(
+    queue_state: QueueState,
+    branch: Branch,
+    task: QueuedTask,
+    attempts: Sequence[Attempt],
+    candidate_ids: Sequence[str],
+    now_ms: int,
+) -> ScheduledTask:
+    """Return the state of an unfinished task that waits for no other, judged by its attempts."""
+    dependency_candidates = get_dependency_candidates(branch, task)
+    relevant = [
+        item
+        for item in attempts
+        if item.at > task.edited_at and item.based_on == dependency_candidates
+    ]
+    failed = [item for item in relevant if item.outcome == "spent"]
+    conflicts = sum(
+        item in branch.excluded and queue_state.candidates[item].at > task.edited_at
+        for item in candidate_ids
+    )
+    failures = (
+        len(failed) + _count_kills_without_progress(relevant) + conflicts // CONFLICTS_PER_FAILURE
+    )
+    holder = queue_state.holders.get(task.id)
+    if holder is not None and holder.blocks_workers(task, now_ms):
+        return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
+    if question := _find_open_question(task, attempts):
+        return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
+    excluded = sorted(
+        (queue_state.candidates[item] for item in candidate_ids if item in branch.excluded),
+        key=_get_publish_time,
+    )
+    last = max(failed, key=lambda item: item.ended_ms, default=None)
+    if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
+        return replace(futile, failures=failures)
+    to_rebase = (
+        _find_candidate_to_rebase(queue_state, branch, attempts, candidate_ids)
+        if conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
+        else None
+    )
+    reason = (
+        _strip_test_output_from_note(last.note)
+        if last
+        else branch.excluded[excluded[-1].id]
+        if conflicts
+        else ""
+    )
+    if failures >= ATTEMPTS_MAX and to_rebase is None:
+        summary = format_count(len(failed) + conflicts, "attempt")
+        summary += f", last: {reason}" if reason else ""
+        return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
+    return ScheduledTask(
+        task=task.id,
+        state="ready",
+        reason=reason,
+        ready_ms=_compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
+        failures=failures,
+        candidate_to_rebase=to_rebase,
+    )
+
+
+def _fail_if_retry_is_futile(
+    queue_state: QueueState,
+    branch: Branch,
+    task: QueuedTask,
+    last_failure: Attempt | None,
+    excluded: Sequence[QueuedCandidate],
+) -> ScheduledTask | None:
+    """Return `task` as failed if another attempt would only repeat the last one's failure."""
+    if (
+        excluded
+        and excluded[-1].repeats
+        and excluded[-1].breaks
+        and excluded[-1].at > task.edited_at
+    ):
+        reason = f"rebasing gave the same change, and {branch.excluded[excluded[-1].id]}"
+        return ScheduledTask(task=task.id, state="failed", reason=reason)
+    tried = queue_state.candidates.get(last_failure.candidate or "") if last_failure else None
+    if tried is None or tried.verdict is None or not tried.verdict.shares_target_failure:
+        return None
+    if tried.base != branch.onto or branch.commits:  # either may have fixed the target
+        return None
+    reason = f"{tried.verdict.reason}; the target fails too, so it is retried once that changes"
+    return ScheduledTask(task=task.id, state="failed", reason=reason, shares_target_failure=True)
+
+
+def _compute_retry_time_ms(failed: Sequence[Attempt], attempts: Sequence[Attempt]) -> int:
+    """Return when a task may be retried after its `failed` attempts; 0 means immediately."""
+    # A delay lets transient errors pass, but it does not help after a rejection.
+    failure_times = [
+        attempt.ended_ms
+        for attempt in failed
+        if not attempt.is_rejected and not _ended_during_other_attempt(attempt, attempts)
+    ]
+    if not failure_times:
+        return 0
+    return max(failure_times) + RETRY_DELAYS_MS[min(len(failure_times), len(RETRY_DELAYS_MS)) - 1]
+
+
+def _get_publish_time(queued: QueuedCandidate) -> int:
+    return queued.at
+
+
+def _strip_test_output_from_note(note: str) -> str:
+    """Return a run's note without the test output that follows its first line."""
+    return note.partition("\n")[0].removesuffix(":")
+
+
+def _find_held_candidate(
+    queue_state: QueueState, branch: Branch, candidate_ids: Iterable[str]
+) -> QueuedCandidate | None:
+    """Return a passing candidate that waits for a rejected change below it to be replaced."""
+    candidates = (
+        queue_state.candidates[candidate]
+        for candidate in candidate_ids
+        if candidate not in branch.excluded
+    )
+    return next(
+        (item for item in candidates if item.is_eligible_for_branch or item.awaits_review), None
+    )
+
+
+def _find_open_question(task: QueuedTask, attempts: Iterable[Attempt]) -> str:
+    """Return the unanswered questions of `task`. Editing the task answers them too."""
+    questions = (attempt.question for attempt in attempts if attempt.outcome == "asked")
+    unanswered = (
+        question.text
+        for question in questions
+        if question and question.answer is None and question.at > task.edited_at
+    )
+    return "\n\n".join(dict.fromkeys(unanswered))
+
+
+def get_dependency_candidates(branch: Branch, task: QueuedTask) -> frozenset[str]:
+    """Return the candidates that currently represent the task's dependencies."""
+    return frozenset(
+        branch.candidate_by_task[dependency]
+        for dependency in task.depends
+        if branch.candidate_by_task.get(dependency)
+    )
+
+
+def _describe_missing_dependencies(queue_state: QueueState, missing: Iterable[str]) -> str:
+    unknown = sum(dependency not in queue_state.tasks for dependency in missing)
+    dropped = sum(
+        dependency in queue_state.tasks and queue_state.tasks[dependency].dropped
+        for dependency in missing
+    )
+    if dropped:
+        return "a dependency was dropped: edit `depends`, or reopen that task"
+    return "a dependency has not been synced to this device yet" if unknown else ""
+
+
+def _count_kills_without_progress(attempts: Iterable[Attempt]) -> int:
+    """Return the number of failures that repeated kills at the same checkpoint amount to."""
+    killed = Counter(attempt.checkpoint for attempt in attempts if attempt.outcome == "running")
+    return sum(count // KILLS_PER_FAILURE for count in killed.values())
+
+
+def _ended_during_other_attempt(attempt: Attempt, others: Iterable[Attempt]) -> bool:
+    """Return whether another attempt was still running when this one ended."""
+    return any(
+        timestamp_to_millis(other.at) < attempt.ended_ms < other.ended_ms for other in others
+    )
+
+
+def _find_candidate_to_rebase(
+    queue_state: QueueState,
+    branch: Branch,
+    attempts: Iterable[Attempt],
+    candidate_ids: Iterable[str],
+) -> str | None:
+    """Return the latest excluded candidate that no agent has been asked to rebase."""
+    tried = {item.rebases for item in attempts if item.outcome in {"done", "spent"}}
+    excluded = [item for item in candidate_ids if item in branch.excluded and item not in tried]
+    return max(excluded, key=lambda item: (queue_state.candidates[item].at, item), default=None)
+
+
+# --- choosing tasks and agents -------------------------------------------------------------------
+
+
+def get_task_sort_key(task: QueuedTask) -> tuple[int, int]:
+    """Return the key by which tasks start: priority, then the order in which they were written."""
+    return task.priority, task.at
+
+
+def list_startable_tasks(
+    queue_state: QueueState, states: Mapping[str, ScheduledTask], now_ms: int
+) -> list[ScheduledTask]:
+    """Return the tasks in `states` that an agent may start now, in the order to start them.
+
+    A retry waits until no earlier task is ready or running, because it may need one of them.
+    """
+    ready: list[ScheduledTask] = []
+    is_earlier_task_open = False
+    for task in sorted(
+        states.values(), key=lambda task: get_task_sort_key(queue_state.tasks[task.task])
+    ):
+        is_due = task.state == "ready" and task.ready_ms <= now_ms
+        if is_due and not (task.is_retry and is_earlier_task_open):
+            ready.append(task)
+        is_running = task.state == "running" and queue_state.holders[task.task].is_worker
+        is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
+    return ready
+
+
+def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:
+    """Return whether `tasks` needed so many rebases that starting one early wastes an agent run."""
+    rebased = {attempt.task for attempt in attempts if attempt.rebases and attempt.task in tasks}
+    return len(rebased) >= max(ENTANGLED_REBASES_MIN, len(tasks) * ENTANGLED_SHARE)
+
+
+def list_joinable_tasks(
+    queue_state: QueueState,
+    states: Mapping[str, ScheduledTask],
+    now_ms: int,
+    until_ms: int | None = None,
+) -> list[ScheduledTask]:
+    """Return the highest-priority running tasks that a second agent may attempt in parallel.
+
+    The first passing candidate is accepted, so this saves time when an agent would otherwise be
+    idle. `until_ms` is when the second agent would have to stop.
+    """
+    joinable = [task for task in states.values() if _may_join(queue_state, task, now_ms, until_ms)]
+    top_priority = min((queue_state.tasks[task.task].priority for task in joinable), default=0)
+    return [task for task in joinable if queue_state.tasks[task.task].priority == top_priority]
+
+
+def _may_join(
+    queue_state: QueueState, scheduled: ScheduledTask, now_ms: int, until_ms: int | None
+) -> bool:
+    holder, running = (
+        queue_state.holders.get(scheduled.task),
+        find_running_attempt(queue_state, scheduled.task),
+    )
+    if scheduled.state != "running" or holder is None or holder.is_joined or running is None:
+        return False
+    if (
+        queue_state.tasks[scheduled.task].assignee
+        or running.rebases
+        or scheduled.is_revision
+        or scheduled.failures + 2 > ATTEMPTS_MAX
+    ):
+        return False  # it is assigned, a rebase or a revision, or two more failures are too many
+    if any(
+        other.ended_ms > timestamp_to_millis(running.at)
+        for other in queue_state.attempts
+        if other.task == scheduled.task
+    ):
+        return False  # it was joined before
+    worked_ms, usual_ms = (
+        now_ms - holder.since_ms,
+        _get_median_duration_ms(queue_state, running.vendor),
+    )
+    if worked_ms < JOIN_DELAY_MS or usual_ms / 2 < worked_ms < usual_ms * 2:
+        return False  # it will probably finish before a second agent could
+    return until_ms is None or now_ms + (usual_ms or worked_ms) < until_ms
+
+
+def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:
+    """Return the running attempt of the worker that claimed a task, or None if there is none."""
+    holder = queue_state.holders.get(task)
+    if holder is None or not holder.is_worker:
+        return None
+    replica = get_writer_replica(holder.writer)
+    running = (
+        attempt
+        for attempt in queue_state.attempts
+        if attempt.task == task and attempt.outcome == "running" and attempt.replica == replica
+    )
+    return max(running, key=lambda attempt: attempt.at, default=None)
+
+
+def _get_median_duration_ms(queue_state: QueueState, vendor: str) -> int:
+    """Return the median duration of a client's accepted attempts, or 0 if there are too few."""
+    durations = sorted(
+        attempt.ended_ms - timestamp_to_millis(attempt.at)
+        for attempt in queue_state.attempts
+        if attempt.vendor == vendor and attempt.outcome == "done"
+    )
+    return durations[len(durations) // 2] if len(durations) >= DURATION_SAMPLES_MIN else 0
+
+
+def has_started_since_claim(queue_state: QueueState, task: str, claims: Mapping[str, int]) -> bool:
+    """Return whether a device started a task after claiming it. `claims` maps devices to times.
+
+    The device may have learned too late that another claim was earlier. The earlier claim then
+    gives way.
+    """
+    return any(
+        attempt.task == task
+        and attempt.outcome == "running"
+        and attempt.at > claims[attempt.replica]
+        for attempt in queue_state.attempts
+        if attempt.replica in claims
+    )
+
+
+def get_vendor_backoffs(attempts: Iterable[Attempt], replica: str, now_ms: int) -> dict[str, int]:
+    """Return the vendors that are backing off on this device, with the time each backoff ends.
+
+    A client that reports when its limit ends waits until then. One whose runs end immediately
+    without changes twice in a row is assumed to be at a limit whose message waggle does not
+    recognize.
+    """
+    backoffs: dict[str, int] = {}
+    early_exits: Counter[str] = Counter()
+    local_attempts = [
+        attempt
+        for attempt in attempts
+        if attempt.replica == replica and attempt.outcome != "running"
+    ]
+    for attempt in sorted(local_attempts, key=lambda attempt: attempt.ended_ms):
+        if attempt.outcome == "paused":
+            if attempt.at_limit:
+                # A run that gives no time must not shorten the backoff of one that did.
+                until_ms = attempt.until_ms or max(
+                    backoffs.get(attempt.vendor, 0), attempt.ended_ms + VENDOR_BACKOFF_MS[0]
+                )
+                backoffs[attempt.vendor] = max(until_ms, attempt.ended_ms + VENDOR_BACKOFF_MS_MIN)
+            continue  # otherwise its worker stopped it, which says nothing about the client
+        early_exits[attempt.vendor] = early_exits[attempt.vendor] + 1 if attempt.ended_early else 0
+        if early_exits[attempt.vendor] >= EARLY_EXITS_MAX:
+            step = min(early_exits[attempt.vendor] - EARLY_EXITS_MAX, len(VENDOR_BACKOFF_MS) - 1)
+            backoffs[attempt.vendor] = attempt.ended_ms + VENDOR_BACKOFF_MS[step]
+        else:
+            backoffs.pop(attempt.vendor, None)
+    return {vendor: until for vendor, until in backoffs.items() if until > now_ms}

@@ -1,0 +1,59 @@
+"""The commit that the next attempt at a task starts from. Pure."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.workqueue.integration.bisection import find_base_index
+from waggle.workqueue.integration.merge_order import list_prerequisites
+from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_task_sort_key
+from waggle.workqueue.scheduling.snapshot import Snapshot
+
+
+class StartPoint(Struct, frozen=True):
+    """A tested commit of `waggle/next` or `waggle/review`."""
+
+    commit: str
+    held_for: tuple[str, ...] = ()
+    """Tasks in review that must be approved before a candidate made on this commit lands."""
+
+
+def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint | None:
+    """Return where an agent can start on `scheduled`; None until more of the branch is tested.
+
+    A task starts on `waggle/review` only if it needs something there, or if it is retried: it may
+    have failed for lack of a predecessor that nobody declared.
+    """
+    queue_state, task = snapshot.queue, snapshot.queue.tasks[scheduled.task]
+    if scheduled.is_revision:  # on the same base, its pull request changes only as requested
+        revised = queue_state.candidates[scheduled.candidate or ""]
+        return StartPoint(revised.base, revised.held_for)
+    is_retry = scheduled.is_retry
+    old = queue_state.candidates.get(scheduled.candidate_to_rebase or "")
+    needed = list_prerequisites(queue_state, old) if old else task.depends
+    accepted, rebase_depths = snapshot.branch, snapshot.review_branch.rebase_depths
+    conflicts_in_review = rebase_depths.get(task.id, 0) > len(accepted.commits)
+    if (
+        is_retry
+        or conflicts_in_review
+        or any(other not in accepted.candidate_by_task for other in needed)
+    ):
+        view = snapshot.for_review_branch()
+    else:  # only the review branch knows where a candidate in review conflicts
+        view = replace(snapshot, branch=replace(accepted, rebase_depths=rebase_depths))
+    index = find_base_index(
+        view.trees, view.branch, queue_state, replace(task, depends=tuple(needed))
+    )
+    if index is None:
+        return None
+    if not is_retry:
+        return StartPoint(view.tips[index], old.held_for if old else ())
+    merged = [queue_state.candidates.get(commit.candidate or "") for commit in view.branch.commits]
+    later_tasks = (queue_state.tasks[candidate.task] for candidate in merged[index:] if candidate)
+    if any(get_task_sort_key(other) < get_task_sort_key(task) for other in later_tasks):
+        return None
+    held_for = (
+        candidate.task for candidate in merged[:index] if candidate and candidate.awaits_review
+    )
+    return StartPoint(view.tips[index], tuple(held_for))

@@ -1,0 +1,55 @@
+"""Keep the stored state of tasks, which `waggle task list` shows, consistent with the queue."""
+
+from __future__ import annotations
+
+from typing import cast
+
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.task_entries import TaskEdit
+from waggle.state.task_lists import read_task_states
+from waggle.state.tasks import read_task_fields
+from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
+from waggle.workqueue.scheduling.snapshot import Snapshot
+
+
+def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
+    """Mark the tasks with a candidate from this device as done, or as open again.
+
+    Return whether anything was written.
+    """
+    db, local_prefix, changed = space.refresh_view(), f"{space.replica}/", False
+    candidates = snapshot.queue.candidates
+    own_tasks = {
+        candidate.task
+        for candidate in candidates.values()
+        if candidate.author.startswith(local_prefix)
+    }
+    for task, stored_state in read_task_states(db, own_tasks).items():
+        scheduled = snapshot.tasks.get(task)
+        if scheduled is None or scheduled.state == "dropped":
+            continue
+        is_done = scheduled.state == "done"
+        if is_done == (stored_state == "done"):
+            continue
+        heads = read_task_fields(db, task)["state"].heads
+        state, stored_candidate = cast("tuple[str, str | None]", heads[0].decoded_value)
+        if is_done == (state == "done") or (state == "done" and stored_candidate is None):
+            continue
+        # A worker of an older version sees some accepted candidates as in review and reopens their
+        # tasks. Contradicting it would fill both logs.
+        candidate = candidates.get(scheduled.candidate or "")
+        by_other_worker = f"/{WORKER_NAME_PREFIX}" in heads[0].by and not heads[0].by.startswith(
+            local_prefix
+        )
+        if is_done and candidate and by_other_worker and heads[0].at > candidate.at:
+            continue
+        edit = TaskEdit(
+            task=task,
+            over=tuple(head.id for head in heads),
+            state="done" if is_done else "open",
+            result=scheduled.candidate if is_done else None,
+        )
+        space.append(Draft(body=edit), worker)
+        changed = True
+    return changed

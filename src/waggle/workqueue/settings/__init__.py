@@ -1,0 +1,8 @@
+"""The project's settings, and the options that add to them.
+
+policy          the project's settings in .waggle.toml
+forge_settings  its [forge] table
+test_config     the test environment as one value, and its options
+git_policy      signing and sign-off
+ci_files        the files that configure a team's CI
+"""

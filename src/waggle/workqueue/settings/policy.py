@@ -1,0 +1,494 @@
+"""A project's policy for queue runs, read from `.waggle.toml` on the target branch.
+
+The policy is read only from a commit of that branch, so a candidate cannot loosen the rules that
+apply to it, and one that changes the file needs approval. Command-line options can only tighten it,
+except that the user can add hosts to the network allow-list.
+"""
+
+from __future__ import annotations
+
+import math
+import shlex
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta, Struct
+
+from waggle.agents.clients import acp, clients
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.sandbox import service_spec
+from waggle.sandbox.network import hosts
+from waggle.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
+from waggle.state.task_entries import Line
+from waggle.utils.files import decode_text
+from waggle.utils.globs import filter_matching_paths, filter_protected_paths
+from waggle.utils.parsing import (
+    parse_toml,
+    prepare_decoder,
+)
+from waggle.utils.text import (
+    describe_validation_error,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.workqueue.settings.forge_settings import (
+    ForgeSettings,
+    find_invalid_setting,
+    list_missing_settings,
+)
+from waggle.worktree.commits import open_common_git, read_blobs
+
+POLICY_FILE = ".waggle.toml"
+POLICY_BYTES_MAX = 16 * 1024
+COMMANDS_MAX = 16
+GLOBS_MAX = 256
+HOSTS_MAX = 256
+PORTS_MAX = 64
+SECONDS_MAX = 10_000_000
+"""The longest allowed timeout: about four months."""
+TEST_SETTINGS = (
+    "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
+    "placeholder_tests", "services",
+)  # fmt: skip
+"""The settings that a race uses too, besides `network`."""
+Dollars = Annotated[float, Meta(ge=0)]
+Port = Annotated[int, Meta(ge=1, le=65535)]
+Seconds = Annotated[float, Meta(gt=0, le=SECONDS_MAX)]
+
+
+class Budget(Struct, frozen=True, kw_only=True):
+    """Spending limits in dollars. None means no limit."""
+
+    night: Dollars | None = None
+    """From noon to noon, across all devices."""
+    task: Dollars | None = None
+    """For all attempts at one task."""
+
+
+class WorkPolicy(Struct, frozen=True, kw_only=True):
+    """A project's requirements for queue runs."""
+
+    tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """Commands that must pass, for each candidate and for the branch."""
+    slow_tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """Commands that must pass only for the branch, and before a race's winner lands."""
+    setup: Line | None = None
+    """A command that prepares the tests."""
+    ports: Annotated[tuple[Port, ...], Meta(max_length=PORTS_MAX)] = ()
+    """The local ports that tests can connect to, such as a database's."""
+    test_timeout: Seconds | None = None
+    agent_timeout: Seconds | None = None
+    known_failures: tuple[Line, ...] = ()
+    """The names, or globs of names, of the tests and commands that may fail on the target."""
+    placeholder_tests: bool = False
+    """Whether the tests may pass without reading any source file."""
+    review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
+    """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
+    agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """The allowed clients, such as `claude` or `codex:MODEL`. If empty, any agent is allowed."""
+    budget: Budget = Budget()
+    signoff: bool = False
+    """Whether landed commits get a `Signed-off-by` trailer for the user who lands them."""
+    network: Annotated[tuple[str, ...], Meta(max_length=HOSTS_MAX)] | None = None
+    """The hosts that agents can reach besides the defaults. If unset, their network is open."""
+    forge: ForgeSettings | None = None
+    """The forge whose labelled issues become tasks, and which gets their pull requests."""
+    services: Annotated[dict[str, Service], Meta(max_length=SERVICES_MAX)] = {}
+    """The servers of which every agent and test run gets its own instances."""
+    try_: TrySettings | None = msgspec.field(default=None, name="try")
+    """How to start the application for `waggle try`."""
+
+    def explain_required_review(self, changed: Iterable[str]) -> str:
+        """Return why a change to these paths needs a person's approval, or "" if it does not."""
+        paths = list(changed)
+        protected = filter_protected_paths(paths, (POLICY_FILE, *self.review))
+        protected = list(dict.fromkeys([*protected, *self.filter_service_files(paths)]))
+        return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
+
+    def filter_service_files(self, paths: Iterable[str]) -> list[str]:
+        """Return those of `paths` that a service uses outside the sandbox."""
+        files = {path for service in self.services.values() for path in service.files}
+        return [path for path in paths if path in files]
+
+
+class LoadedPolicy(Struct, frozen=True, kw_only=True):
+    """A policy with the warnings that loading it produced."""
+
+    policy: WorkPolicy
+    warnings: tuple[str, ...] = ()
+
+
+# --- reading -------------------------------------------------------------------------------------
+
+
+def read_policy(repository: Repository, commit: str) -> LoadedPolicy:
+    """Return the policy in a commit of the target branch, or an empty one if it has no file.
+
+    Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
+    """
+    data = _read_regular_file(repository, commit, POLICY_FILE)
+    if data is None:
+        raise _make_policy_error(commit, 0, "it is not a regular file")
+    return parse_policy(data, commit)
+
+
+def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
+    """Return the policy in the content of a policy file, as `read_policy` does."""
+    text, document = _parse_policy_file(data, commit)
+    _require_valid_network(text, document, commit)
+    for name in WorkPolicy.__struct_encode_fields__:
+        if _is_in_table(name, document):  # as an unknown setting, it would have no effect
+            line = _find_first_matching_line(text, partial(_is_in_table, name))
+            raise _make_policy_error(commit, line, f"{name} must come before any [table]")
+    _require_valid_services(text, document, commit)
+    problem = _find_policy_error(document)
+    if problem is not None:
+        raise _make_policy_error(
+            commit,
+            _find_first_matching_line(text, lambda prefix: _find_policy_error(prefix) is not None),
+            problem,
+        )
+    if "forge" in document and (missing := list_missing_settings(document["forge"])):
+        line = _find_first_matching_line(text, lambda prefix: "forge" in prefix)
+        raise _make_policy_error(commit, line, f"[forge] must set {', '.join(missing)}")
+    unknown = [
+        f"{POLICY_FILE}, line "
+        f"{_find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
+        f"{sanitize_line(path, 80)} is not a setting in this version"
+        for path in _list_unknown_settings(document)
+    ]
+    return LoadedPolicy(policy=msgspec.convert(document, WorkPolicy), warnings=tuple(unknown))
+
+
+def read_service_policy(repository: Repository, commit: str) -> WorkPolicy | None:
+    """Return the policy in `commit` if it declares services. Raise `invalid`."""
+    return parse_service_policy(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
+
+
+def parse_service_policy(data: bytes, commit: str = "") -> WorkPolicy | None:
+    """Return the policy in `data` if it declares services. Otherwise it need not be valid."""
+    if b"services" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+        return None
+    policy = parse_policy(data, commit).policy
+    return policy if policy.services else None
+
+
+def load_services(repository: Repository, policy: WorkPolicy, commit: str) -> Services | None:
+    """Return the services of `policy` with their files in `commit`. Raise `invalid`."""
+    files = {}
+    for name, service in policy.services.items():
+        for path in service.files:
+            content = _read_regular_file(repository, commit, path) if commit else None
+            if not content:
+                problem = f"services.{name}: {path} is empty, or not a committed regular file"
+                raise _make_policy_error(commit, 0, problem)
+            files[path] = content
+    return (
+        Services(declared=policy.services, commit=commit, files=files) if policy.services else None
+    )
+
+
+def read_allowed_hosts(repository: Repository, commit: str) -> tuple[str, ...] | None:
+    """Return the `network` setting in `commit`, or None if it has none. Raise `invalid`."""
+    return parse_allowed_hosts(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
+
+
+def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None:
+    """Return the `network` setting of a policy file, whose other settings need not be valid."""
+    if b"network" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+        return None
+    text, document = _parse_policy_file(data, commit)
+    _require_valid_network(text, document, commit)
+    return tuple(document["network"]) if "network" in document else None
+
+
+def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes | None:
+    """Return the file's content, which is empty if it is missing. Return None for a symlink."""
+    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", path)
+    if not row:
+        return b""
+    mode, _, blob = row.partition(b"\t")[0].decode().split(" ")
+    return read_blobs(repository, [blob])[blob] if mode.startswith("100") else None
+
+
+def _parse_policy_file(data: bytes, commit: str) -> tuple[str, dict[str, Any]]:
+    prepare_decoder(WorkPolicy)  # a worker reads policies in several threads
+    if len(data) > POLICY_BYTES_MAX:
+        raise _make_policy_error(commit, 0, f"it is larger than {POLICY_BYTES_MAX} bytes")
+    try:
+        text = decode_text(data).replace("\r\n", "\n")
+        return text, parse_toml(text)
+    except ValueError as error:  # invalid UTF-8 or TOML; the message has the line
+        raise _make_policy_error(commit, 0, str(error)) from error
+
+
+def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` for a mistake in `network`, with the line of the entry that has it."""
+
+    def find_line() -> int:
+        return _find_first_matching_line(text, _has_network_setting)
+
+    if "network" not in document:
+        if _has_network_setting(document):  # as an unknown setting, it would leave the network open
+            raise _make_policy_error(commit, find_line(), "network must come before any [table]")
+        return
+    try:
+        entries = msgspec.convert({"network": document["network"]}, WorkPolicy).network or ()
+    except msgspec.ValidationError as error:
+        raise _make_policy_error(commit, find_line(), describe_validation_error(error)) from error
+    for index, entry in enumerate(entries):
+        try:
+            hosts.parse_rules([entry])
+        except ValueError as error:
+            rows = text.split("\n")
+            # Closing the list after each line shows how many entries it has up to there.
+            lists = (
+                (line, _try_parse_toml([*rows[:line], "]"]) or _try_parse_toml(rows[:line]) or {})
+                for line in range(find_line(), len(rows) + 1)
+            )
+            line = next(line for line, prefix in lists if len(prefix.get("network", ())) > index)
+            raise _make_policy_error(commit, line, f"network: {error}") from error
+
+
+def _require_valid_services(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` for a mistake in `[services]` or `[try]`.
+
+    An unknown key is a mistake too: a misspelt one could leave the developer's server in use.
+    """
+    names = document["services"] if isinstance(document.get("services"), dict) else {}
+    tables: list[tuple[tuple[str, ...], type[Struct]]] = [(("try",), TrySettings)]
+    tables += [(("services", name), Service) for name in names]
+    for path, kind in tables:
+        if problem := _find_table_error(path, kind, document):
+            line = _find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
+            raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")
+    declared = msgspec.convert(names, dict[str, Service])
+    if invalid := service_spec.find_invalid_service(declared):
+        name, problem = invalid
+        line = _find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
+        raise _make_policy_error(commit, line, f"services.{sanitize_line(name)}: {problem}")
+
+
+def _has_table_error(
+    path: Sequence[str], kind: type[Struct], problem: str, document: Mapping[str, Any]
+) -> bool:
+    return _find_table_error(path, kind, document) == problem
+
+
+def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping[str, Any]) -> str:
+    table: Any = document
+    for key in path:
+        if (table := table.get(key)) is None:
+            return ""
+    if isinstance(table, dict) and (misplaced := table.keys() & WorkPolicy.__struct_fields__):
+        return f"{min(misplaced)} must come before any [table]"
+    try:
+        msgspec.convert(table, kind)
+    except msgspec.ValidationError as error:
+        return describe_validation_error(error)
+    return ""
+
+
+def _has_network_setting(document: Mapping[str, Any]) -> bool:
+    return "network" in document or _is_in_table("network", document)
+
+
+def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
+    tables = (table for key, table in document.items() if key != "services")  # it has free names
+    return any(isinstance(table, Mapping) and name in table for table in tables)
+
+
+def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
+    place = f", line {line}" if line else ""
+    return WaggleError(
+        "invalid",
+        f"{POLICY_FILE}{place}: {problem}",
+        "Nothing was started. Fix the file"
+        + (f" and commit it to the branch that is now at {shorten_id(commit)}." if commit else "."),
+    )
+
+
+def _find_policy_error(document: Mapping[str, Any]) -> str | None:
+    """Return a description of the first error in a policy, or None if it is valid."""
+    if "forge" in document and (problem := find_invalid_setting(document["forge"])):
+        return problem
+    try:
+        policy = msgspec.convert({**document, "forge": None, "try": None}, WorkPolicy)
+    except msgspec.ValidationError as error:
+        return describe_validation_error(error)
+    for glob in policy.review:
+        try:
+            filter_matching_paths((), [glob])
+        except ValueError as error:
+            return f"review: {error}"
+    for agent in policy.agents:
+        if not _is_known_client(agent):
+            client_names = ", ".join(client.name for client in clients.CLIENTS)
+            return (
+                f"agents: {agent!r} is not a known client; use one of {client_names}, or a form "
+                "such as codex:MODEL"
+            )
+    for name, dollars in (("night", policy.budget.night), ("task", policy.budget.task)):
+        if dollars is not None and not math.isfinite(dollars):
+            return f"budget.{name}: {dollars} is not a valid amount; omit it for no limit"
+    return None
+
+
+def _is_known_client(agent: str) -> bool:
+    try:
+        command = clients.resolve_agent_spec(agent)
+        return command.preset or (command.acp and shlex.join(command.argv) in acp.COMMANDS)
+    except WaggleError:  # not a valid command
+        return False
+
+
+def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
+    unknown = document.keys() - {*WorkPolicy.__struct_encode_fields__}
+    for table, struct in (("budget", Budget), ("forge", ForgeSettings)):
+        names = document.get(table, {}).keys() - {*struct.__struct_fields__}
+        unknown |= {f"{table}.{name}" for name in names}
+    return sorted(unknown)
+
+
+def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:
+    return name in _list_unknown_settings(document)
+
+
+def _find_first_matching_line(text: str, predicate: Callable[[Mapping[str, Any]], bool]) -> int:
+    """Return the line of the first TOML statement after which `predicate` is true.
+
+    The parser does not report positions. But every prefix that ends with a complete statement is
+    valid TOML, so the line can be found by bisection.
+    """
+    rows = text.split("\n")
+    low, high = 0, len(rows)
+    while high - low > 1:
+        end = middle = (low + high) // 2
+        while (document := _try_parse_toml(rows[:end])) is None:
+            end += 1  # skip to the end of a multi-line list
+        if predicate(document):
+            high = middle
+        else:
+            low = end
+    return high
+
+
+def _try_parse_toml(rows: Sequence[str]) -> dict[str, Any] | None:
+    try:
+        return parse_toml("\n".join(rows))
+    except ValueError:  # the prefix ends inside a statement
+        return None
+
+
+# --- options -------------------------------------------------------------------------------------
+
+
+def tighten_policy(
+    policy: WorkPolicy,
+    *,
+    tests: Sequence[str] = (),
+    setup: str | None = None,
+    review: Sequence[str] = (),
+    agents: Sequence[str] = (),
+    daily_budget: float | None = None,
+    task_budget: float | None = None,
+    network: Sequence[str] = (),
+) -> WorkPolicy:
+    """Return the policy with command-line options added. None of its requirements is dropped.
+
+    Tests and globs are added, `setup` runs after the policy's setup, and the smaller of two budgets
+    applies. `agents` selects the agents to run, and `network` adds allowed hosts. Raise
+    `not_allowed` for an agent that the policy does not allow.
+    """
+    for agent in agents:
+        require_allowed_agent(policy, agent)
+    return msgspec.structs.replace(
+        policy,
+        tests=tuple(dict.fromkeys([*policy.tests, *tests])),
+        setup=join_setup_commands(policy.setup, setup),
+        review=tuple(dict.fromkeys([*policy.review, *review])),
+        agents=tuple(agents) or policy.agents,
+        budget=Budget(
+            night=_min_limit(policy.budget.night, daily_budget),
+            task=_min_limit(policy.budget.task, task_budget),
+        ),
+        network=add_allowed_hosts(policy.network, network),
+    )
+
+
+def join_setup_commands(required: str | None, added: str | None) -> str | None:
+    """Return one command that runs the project's setup and then the user's."""
+    return " && ".join(dict.fromkeys(filter(None, [required, added]))) or None
+
+
+def add_allowed_hosts(
+    allowed_hosts: tuple[str, ...] | None, added: Sequence[str]
+) -> tuple[str, ...] | None:
+    """Return an allow-list with the values of `--network`, which turn it on if it is None."""
+    try:
+        hosts.parse_rules(added)
+    except ValueError as error:
+        raise WaggleError(
+            "usage",
+            f"--network: {error}",
+            "Nothing was started. Pass one host for each option, as in --network example.com.",
+        ) from error
+    return tuple(dict.fromkeys([*(allowed_hosts or ()), *added])) if added else allowed_hosts
+
+
+def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
+    """Raise `not_allowed` if the policy does not allow `agent`."""
+    if policy.agents and not any(
+        _matches_allowed_agent(allowed, agent) for allowed in policy.agents
+    ):
+        raise WaggleError(
+            "not_allowed",
+            f"{POLICY_FILE} allows only {', '.join(policy.agents)}, not {agent!r}",
+            "Use one of these agents, or change that file on the target branch.",
+        )
+
+
+def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
+    """Describe the settings that differ between two policies."""
+    old, new = _flatten_settings(before), _flatten_settings(after)
+    return "; ".join(
+        f"{name} = {_format_setting(name, new.get(name))}, "
+        f"was {_format_setting(name, old.get(name))}"
+        for name in new | old
+        if new.get(name) != old.get(name)
+    )
+
+
+def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
+    """Name the `TEST_SETTINGS` that differ between two policies, or return "" if none does."""
+    names = [f"`{name}`" for name in TEST_SETTINGS if getattr(before, name) != getattr(after, name)]
+    return f"{', '.join(names)} in {POLICY_FILE}" if names else ""
+
+
+def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
+    settings = msgspec.structs.asdict(policy)
+    settings["try"] = settings.pop("try_")
+    for table in ("budget", "forge"):
+        if (struct := settings.pop(table)) is not None:
+            values = msgspec.structs.asdict(struct)
+            settings |= {f"{table}.{name}": value for name, value in values.items()}
+    return settings
+
+
+def _format_setting(name: str, value: object) -> str:
+    is_unset = value is None or (value in ((), {}) and name != "network")
+    return "unset" if is_unset else msgspec.json.encode(value).decode()
+
+
+def _matches_allowed_agent(allowed: str, agent: str) -> bool:
+    """Return whether `agent` uses the client of `allowed`, and its model if it names one."""
+    permitted, requested = clients.resolve_agent_spec(allowed), clients.resolve_agent_spec(agent)
+    return permitted.client == requested.client and permitted.model in {None, requested.model}
+
+
+def _min_limit(*limits: float | None) -> float | None:
+    return min((limit for limit in limits if limit is not None), default=None)

@@ -1,0 +1,20 @@
+"""The worker: the process that runs agents and keeps the branch tested.
+
+worker              takes tasks, runs attempts and lands their candidates
+running_attempts    the slots, claims and errors of a worker's attempts
+background          jobs whose exceptions must not be lost
+worker_setup        a worker's options and dependencies
+start_conditions    whether a worker may start agents, and on which tasks
+shutdown            stops a worker in time and hands its tasks over
+worker_checkpoints  when a worker pushes its agents' checkpoints
+companion           runs a forge's reconciler beside the agents
+worker_factory      builds those from the arguments and the target's policy
+task_runner         runs one agent on one task
+delivery            judges and publishes what an agent submitted
+idle_refresh        skips a rebuild of the branches that would change nothing
+untrusted_tasks     the restrictions on work for tasks from a forge
+cleanup             removes directories that are no longer needed
+branch_gate         keeps the branch tested
+claim_order         which worker gets a task that several have claimed
+tree_claims         lets only one device test each of its trees
+"""

@@ -1,0 +1,374 @@
+"""Keep the integration branch tested: find the candidate that breaks it, and land what passes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Mapping
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import (
+    FAILING_MAX,
+    ResultBreaks,
+    TreeCheck,
+    TreeTestResult,
+    read_latest_blame_by_candidate,
+)
+from waggle.testrunner.gate import record_verdict
+from waggle.testrunner.verdict import format_failing
+from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.bisection import Culprit, TreeToTest, find_next_bisect_step
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.loader import read_tree_test_results
+from waggle.workqueue.integration.model import GATE_VERSION, QueueState
+from waggle.workqueue.integration.refs import find_latest_non_queue_commit
+from waggle.workqueue.landing.landing import HookRejectedError, land_commits
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.background import run_in_background
+from waggle.workqueue.workers.tree_claims import TreeClaims
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
+
+RETRY_DELAY_S = 30.0
+"""The delay before a retry when the tests could not run."""
+BATCH_MAX = 6
+"""At most this many candidates wait to be tested together."""
+UNBATCHED_RUNS = 4
+"""Nothing waits once the end time leaves room for fewer test runs than a bisection may need."""
+UNBATCHED_MS_MIN = 120_000
+
+
+class Urgency(Struct, frozen=True, kw_only=True):
+    """Whether a branch's test may wait for more candidates, so that one run covers several."""
+
+    next_may_wait: bool = False
+    review_may_wait: bool = False
+
+
+def assess_urgency(
+    snapshot: Snapshot,
+    options: WorkerOptions,
+    now_ms: int,
+    *,
+    expects_candidates: bool,
+    is_judging: bool,
+) -> Urgency:
+    """Let tests of the branch wait for the worker's next candidates, unless that holds others up.
+
+    `expects_candidates` is whether it has work that needs no more of the branch to be tested. A
+    landing or a pull request waits only for a candidate that `is_judging`, not for an agent.
+    """
+    reserve_ms = max(UNBATCHED_RUNS * snapshot.queue.test_duration_ms, UNBATCHED_MS_MIN)
+    is_ending = options.until_ms is not None and options.until_ms - now_ms < reserve_ms
+    if is_ending or not expects_candidates:
+        return Urgency()
+    queue = snapshot.queue
+    tasks = (queue.candidates[item].task for item in snapshot.review_branch.candidates)
+    may_wait = is_judging or not any(queue.tasks[task].is_from_forge for task in tasks)
+    return Urgency(
+        next_may_wait=may_wait and (is_judging or not options.land), review_may_wait=may_wait
+    )
+
+
+def record_hook_rejection(space: LocalSpace, queue: QueueState, error: HookRejectedError) -> bool:
+    """Fail the candidate that a hook rejected. Return False if the operator has approved it."""
+    candidate = queue.candidates[error.candidate]
+    if candidate.approved:
+        return False
+    reason = error.rejection[:REASON_CHARS_MAX]
+    verdict = replace(candidate.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
+    record_verdict(space, candidate.id, verdict)
+    return True
+
+
+class BranchTester:
+    """Tests the branch on this device, one tree at a time, and lands it."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        by: Agent,
+        tests: QueueTests,
+        context: WorkerContext,
+        notify: Callable[..., None],
+        wakeup: asyncio.Event,
+    ) -> None:
+        """Store the dependencies. `notify` reports progress, and `wakeup` is set after a write."""
+        self.space = space
+        self.by = by
+        self.tests = tests
+        self.active_job: asyncio.Task[None] | None = None
+        self.landed: list[str] = []
+        self._last_refusal = "", ""
+        """The last tip that could not land, and the reason."""
+        self._retry_landing_ms = 0
+        self._context = context
+        self._notify = notify
+        self._wakeup = wakeup
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no branch test or landing is running on this device."""
+        return self.active_job is None or self.active_job.done()
+
+    def has_landable_commits(self, snapshot: Snapshot) -> bool:
+        """Return whether the branch has commits, and landing its tip has not already failed."""
+        return bool(snapshot.branch.commits) and snapshot.tip != self._last_refusal[0]
+
+    def get_landing_refusal(self, snapshot: Snapshot) -> str | None:
+        """Return why the branch's current tip could not land, or None if that has not failed."""
+        tip, reason = self._last_refusal
+        return reason if snapshot.branch.commits and snapshot.tip == tip else None
+
+    async def update_baseline(self, snapshot: Snapshot) -> None:
+        """Run the baseline tests on a new target. Raise `environment` if they cannot run."""
+        if self.tests.onto == snapshot.target.commit:
+            return
+        if not self.tests.has_result_for(snapshot.target.commit):
+            target = snapshot.target
+            branch = f"{target.remote}/{target.name}" if target.remote else target.name
+            self._notify("target", f"running the baseline tests on {branch}")
+        warned = self.tests.list_baseline_warnings()
+        check = await self.tests.establish_baseline(snapshot.target.commit)
+        recorded = {
+            (previous.tree, previous.ran, previous.failing)
+            for previous in self._read_local_checks(snapshot)
+        }
+        if self.tests.branch_commands and (check.tree, check.ran, check.failing) not in recorded:
+            self.space.append(Draft(body=check), self.by)
+            self._wakeup.set()
+        for warning in self.tests.list_baseline_warnings():
+            if warning not in warned:
+                self._notify("warning", warning)
+
+    def test_or_land(
+        self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
+    ) -> None:
+        """Test the tree that the branch needs next, unless another device is testing it.
+
+        `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
+        the environment to push from, is given. Raise any error of the previous test run.
+        """
+        if self.active_job is not None:
+            if not self.active_job.done():
+                return
+            self.active_job.result()
+            self.active_job = None
+        if not snapshot.has_passing_tip:
+            self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
+        elif environ is None or not self._advance_landing(snapshot.for_landing(), environ):
+            self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
+
+    def _advance_landing(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
+        """Start to land the branch or to test it for that, and return whether either started."""
+        if not self._is_landing_due(snapshot):
+            return False
+        if snapshot.trees[-1] in snapshot.queue.failing:
+            reason = "the local tasks' changes fail the tests without the open pull requests"
+            self._report_cannot_land(snapshot, f"{reason}; they land once those are merged")
+            return False
+        self.active_job = asyncio.create_task(
+            self._land_branch(snapshot, environ)
+            if snapshot.is_cleared_to_land
+            else self._test_tree(snapshot, len(snapshot.tips) - 1)
+        )
+        return True
+
+    def _is_landing_due(self, snapshot: Snapshot) -> bool:
+        if not snapshot.branch.commits or snapshot.branch.blocked_reason:
+            return False
+        return (
+            self.has_landable_commits(snapshot)
+            or self.space.runtime.now_ms() >= self._retry_landing_ms
+        )
+
+    def _advance_bisection(self, snapshot: Snapshot, *, may_wait: bool) -> None:
+        """Take the next step towards a passing tip: test a tree, or blame a candidate."""
+        trees, queue_state = snapshot.trees, snapshot.queue
+        step = find_next_bisect_step(trees, queue_state, self._claims.list_claimed_by_others())
+        if step is None:
+            return
+        recent = trees[-BATCH_MAX:]
+        if (
+            may_wait
+            and not queue_state.passing.isdisjoint(recent)
+            and queue_state.failing.isdisjoint(recent)
+        ):
+            return
+        step = self._choose_step_from_local_results(snapshot, step)
+        if isinstance(step, Culprit):
+            self._record_blame(snapshot, step.index)
+        elif step is not None:
+            self.active_job = asyncio.create_task(self._test_tree(snapshot, step.index))
+
+    def _choose_step_from_local_results(
+        self, snapshot: Snapshot, step: TreeToTest | Culprit
+    ) -> TreeToTest | Culprit | None:
+        """Return the step to take, first testing locally whatever a blame would rely on."""
+        trees, shortfalls = snapshot.trees, snapshot.queue.shortfalls
+        # A later candidate can give a tree that has failed before, but with a review of its skips.
+        candidates = snapshot.get_prefix(step.index).candidates
+        newest = max((candidate.at for candidate in candidates), default=0)
+        failed_locally = {
+            check.tree: bool(check.exit) or check.tree in shortfalls
+            for check in self._read_local_checks(snapshot)
+            if not check.exit or check.tree != trees[step.index] or check.at > newest
+        }
+        if isinstance(step, TreeToTest):
+            was_tested_since_snapshot = trees[step.index] in failed_locally
+            return None if was_tested_since_snapshot else step
+        for index in (step.index - 1, step.index):
+            if index and trees[index] not in failed_locally:
+                return TreeToTest(index)
+        if failed_locally[trees[step.index]] and not failed_locally.get(trees[step.index - 1], 0):
+            return step
+        return None  # the local results do not confirm it, so other devices must decide
+
+    def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
+        since_ms = snapshot.queue.failures_since_ms
+        checks = read_tree_test_results(self.space, self.tests.digest, since_ms)
+        return [check for check in checks if check.replica == self.space.replica]
+
+    async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
+        tree, last = snapshot.trees[index], len(snapshot.tips) - 1
+        description = f"{format_count(last, 'candidate')} together"
+        if index < last:
+            description = f"the first {index} of {description}"
+        try:
+            claims = self._claims
+            if self._has_new_result(snapshot, tree) or not await claims.acquire(tree):
+                return
+            if self._has_new_result(snapshot, tree) or self._has_new_blame(snapshot, index):
+                self._wakeup.set()
+                return
+            self._notify("testing", description)
+            with run_in_background(claims.hold(tree)):
+                check = await self.tests.run_on_branch(snapshot.get_prefix(index))
+            self.space.append(Draft(body=check), self.by)
+            self._wakeup.set()
+            self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
+        except WaggleError as error:
+            self._notify("warning", f"{error.message}. {error.next_step}")
+            await asyncio.sleep(RETRY_DELAY_S)
+
+    def _describe_tree_test_result(self, check: TreeCheck) -> str:
+        if check.exit:
+            new_failures = [
+                name for name in check.failing if name not in self.tests.baseline.failing
+            ]
+            return format_failing(new_failures or check.failing)
+        if check.fails:
+            names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
+            return f"no new failures; already failing on the target: {names}"
+        return "all tests pass" if self.tests.branch_commands else "there are no tests to run"
+
+    @property
+    def _claims(self) -> TreeClaims:
+        return TreeClaims(self.space, self.by, self.tests.digest, self._context)
+
+    def _has_new_result(self, snapshot: Snapshot, tree: str) -> bool:
+        """Return whether a tree that had no result in the snapshot has one now."""
+        queue = snapshot.queue
+        if tree in queue.passing or tree in queue.failing:
+            return False
+        checks = read_tree_test_results(self.space, self.tests.digest, queue.failures_since_ms)
+        return any(check.tree == tree for check in checks)
+
+    def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
+        """Return whether a candidate in this prefix has been blamed since the snapshot."""
+        db = self.space.refresh_view()
+        blamed = read_latest_blame_by_candidate(
+            db, GATE_VERSION, get_trusted_replicas(db, self.space.replica)
+        )
+        candidates = (
+            commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
+        )
+        return any(
+            blamed.get(candidate) != snapshot.queue.candidates[candidate].blame
+            for candidate in candidates
+        )
+
+    def _record_blame(self, snapshot: Snapshot, index: int) -> None:
+        """Record the candidate at which the tests start to fail."""
+        candidate = snapshot.branch.commits[index - 1].candidate
+        if candidate is None:
+            reverted = snapshot.branch.reverted
+            self._report_cannot_land(
+                snapshot,
+                "nothing can land: the tests fail after reverting "
+                f"{format_truncated_list(list(map(shorten_id, reverted)), 3)}. To keep the "
+                f"change, run `waggle approve {shorten_id(reverted[0])}`",
+            )
+            return
+        tree = snapshot.trees[index]
+        shortfall = snapshot.queue.shortfalls.get(tree)
+        recorded = next(
+            (check.failing for check in self._read_local_checks(snapshot) if check.tree == tree), ()
+        )
+        new_failures = tuple(name for name in recorded if name not in self.tests.baseline.failing)
+        failing = (shortfall,) if shortfall else new_failures or recorded
+        body = ResultBreaks(
+            candidate=candidate,
+            without=snapshot.trees[index - 1],
+            tree=tree,
+            failing=failing[:FAILING_MAX],
+            gate=GATE_VERSION,
+            onto=find_latest_non_queue_commit(self.space.repository, snapshot.target.commit),
+        )
+        self.space.append(Draft(body=body), self.by)
+        message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
+        self._notify("unfit", message, snapshot.queue.candidates[candidate].task)
+        self._wakeup.set()
+
+    def _report_cannot_land(self, snapshot: Snapshot, reason: str) -> None:
+        """Report why the current tip cannot land, unless that was already reported."""
+        refusal = snapshot.tip, reason
+        if refusal != self._last_refusal:
+            self._notify("warning", reason)
+        self._last_refusal = refusal
+
+    async def _land_branch(self, snapshot: Snapshot, environ: Mapping[str, str]) -> None:
+        runner = self.tests.runner
+        try:
+            await land_commits(
+                self.tests.test_env,
+                snapshot.target,
+                snapshot.tip,
+                environ,
+                runner.directory,
+                environments=runner.environments,
+            )
+        except WaggleError as error:
+            if isinstance(error, HookRejectedError) and self._try_record_hook_rejection(
+                snapshot, error
+            ):
+                return
+            self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
+            self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
+            return
+        self.landed += snapshot.branch.candidates
+        candidates = format_count(len(snapshot.branch.candidates), "candidate")
+        self._notify("landed", f"{candidates} on {snapshot.target.name}")
+        self._wakeup.set()
+
+    def _try_record_hook_rejection(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
+        """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
+        if not record_hook_rejection(self.space, snapshot.queue, error):
+            return False
+        candidate = snapshot.queue.candidates[error.candidate]
+        reason = error.rejection[:REASON_CHARS_MAX]
+        self._notify("unfit", f"{shorten_id(candidate.id)} cannot land: {reason}", candidate.task)
+        self._wakeup.set()
+        return True
+
+    async def stop(self) -> None:
+        if self.active_job is not None:
+            self.active_job.cancel()
+            with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
+                await self.active_job

@@ -1,0 +1,71 @@
+"""Which worker gets a task that several have claimed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from waggle.space import LocalSpace
+from waggle.state import claims
+from waggle.utils.ids import get_writer_replica
+from waggle.workqueue.integration.model import ClaimHolder, QueuedTask
+from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
+from waggle.workqueue.scheduling.scheduler import has_started_since_claim
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.task_runner import LEASE_S
+
+RIVAL_WAIT_MS = 20_000
+"""How long the first claimant of a task waits for later ones to withdraw."""
+RIVAL_POLL_S = 1.0
+"""The time between two syncs during that wait."""
+
+
+class ClaimOrder(Struct, frozen=True):
+    """One worker's place among the claims on tasks."""
+
+    space: LocalSpace
+    writer: str
+    """The worker, as `replica/agent`."""
+    now_ms: Callable[[], int]
+
+    def list_replaceable_claims(self, task: QueuedTask) -> list[str]:
+        """Return the claims on a task that no longer block this worker."""
+        now_ms = self.now_ms()
+        return [
+            claim.id
+            for claim in claims.list_unreleased_claims(self.space.refresh_view(), task.id)
+            if claim.by == self.writer
+            or not ClaimHolder(claim.by, claim.ends_ms).blocks_workers(task, now_ms)
+        ]
+
+    def count_claims(self, task: str) -> int:
+        """Return the number of claims in force on a task."""
+        return len(claims.list_active_claims(self.space.refresh_view(), task, self.now_ms()))
+
+    def decide_turn(self, task: str, waited_ms: int) -> Turn:
+        """Return what this worker does about its claim, given those of the other workers."""
+        bids = (
+            build_bid(claim.by, claim.at, claim.ends_ms, LEASE_S)
+            for claim in claims.list_active_claims(self.space.refresh_view(), task, self.now_ms())
+            if ClaimHolder(claim.by, claim.ends_ms).is_worker
+        )
+        return decide_turn(bids, self.writer, waited_ms, RIVAL_WAIT_MS)
+
+    def has_won_claim(self, snapshot: Snapshot, task: str, claim: str, position: int) -> bool:
+        """Return whether `claim` is at `position` among the claims on a task that is still open."""
+        scheduled = snapshot.tasks.get(task)
+        active_claims = claims.list_active_claims(self.space.refresh_view(), task, self.now_ms())
+        if scheduled is None or scheduled.state not in {"running", "ready"}:
+            return False
+        if [other.id for other in active_claims[position : position + 1]] != [claim]:
+            return False
+        return position > 0 or not self._has_other_worker_started(snapshot, task)
+
+    def _has_other_worker_started(self, snapshot: Snapshot, task: str) -> bool:
+        others = {
+            get_writer_replica(claim.by): claim.at
+            for claim in claims.list_active_claims(self.space.refresh_view(), task, self.now_ms())
+            if claim.by != self.writer
+        }
+        return has_started_since_claim(snapshot.queue, task, others)

@@ -1,0 +1,319 @@
+"""Turn what a worker's agent submitted into a candidate with a verdict.
+
+The candidate is judged before it is published, so every device learns both at the same moment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from waggle.agents.events import Event, EventName
+from waggle.agents.races.resume import format_answers
+from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
+from waggle.agents.reviews.reviewer import Review, choose_reviewer, review_candidate
+from waggle.agents.runs import prompts
+from waggle.agents.runs.attempt import build_agent_identity
+from waggle.agents.runs.publish import WorkerReport, publish_commit
+from waggle.agents.runs.submission import DeliveryResult, Submission
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.ranking import candidates
+from waggle.ranking.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.ranking.verdicts import Verdict
+from waggle.ranking.votes import Vote
+from waggle.space import Draft, LocalSpace
+from waggle.state.agent_questions import list_questions
+from waggle.state.runs import Run
+from waggle.state.task_lists import is_forge_task
+from waggle.state.tasks import Task
+from waggle.testrunner.gate import GateResult, to_rejected_result
+from waggle.testrunner.verdict import Evidence
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
+from waggle.workqueue.integration.failure_output import read_failure_output
+from waggle.workqueue.integration.model import NEWER_GATE, AttemptPlan
+from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.settings.ci_files import explain_ci_change
+from waggle.worktree import commits
+from waggle.worktree.diff import is_same_change
+
+_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+
+
+class ReviewPolicy(Struct, frozen=True, kw_only=True):
+    """Who reviews a worker's candidates."""
+
+    reviewer: str | None = None
+    """The agent that `--reviewer` names. It reviews every candidate that has not failed."""
+    pool: tuple[str, ...] = ()
+    """Otherwise a known client among these reviews what the tests cannot decide."""
+    explain_operator_review: Callable[[Sequence[str]], str]
+    """Returns why a change of the given paths needs the operator; "" if it does not."""
+
+
+class DeliveryContext(Struct, frozen=True, kw_only=True):
+    """What all deliveries of one worker share."""
+
+    space: LocalSpace
+    by: Agent
+    """The worker."""
+    tests: QueueTests
+    reviews: ReviewPolicy
+    listen: Callable[[Event], None]
+    session: str | None = None
+    publishing: set[tuple[str, int]] = field(default_factory=set)
+    """The task and slot of each run whose candidate is being tested, reviewed or published."""
+
+
+class Delivery:
+    """Judges and publishes the candidate of one run."""
+
+    def __init__(self, context: DeliveryContext, task: Task, run: Run, plan: AttemptPlan) -> None:
+        self.context = context
+        self.space = context.space
+        self.task = task
+        self.run = run
+        self.plan = plan
+        self.base = run.base or plan.base
+        self._is_from_forge = is_forge_task(self.space.refresh_view(), task.id)
+        self.verdict: Verdict | None = None
+        """Set once the candidate is published."""
+
+    async def publish(self, submission: Submission) -> DeliveryResult:
+        """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
+        self.context.publishing.add((self.task.id, self.run.slot))
+        try:
+            return await self._judge_and_publish(submission)
+        finally:
+            self.context.publishing.discard((self.task.id, self.run.slot))
+
+    async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
+        self._emit("checking")
+        message = submission.claims.message or self.plan.message or None
+        submission = replace(submission, claims=replace(submission.claims, message=message))
+        tests = await self.context.tests.with_extra_commands(self.task.body.tests)
+        origin = self._build_origin(submission)
+        judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
+        gate_result = judgement.gate
+        if _may_land(gate_result.verdict):
+            gate_result, submission = await self._run_hooks(gate_result, submission)
+        vote = await self._request_review(gate_result, submission.commit)
+        if vote is not None:
+            gate_result = self._apply_vote(gate_result, vote)
+        own = gate_result.own
+        are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
+        if own and gate_result.has_passed_in_full and are_branch_tests:
+            # Merged onto its own base, the candidate gives this tree, which is tested now.
+            check = tests.build_tree_check_entry(submission.commit, own, passes=True)
+            self.space.append(Draft(body=check), self.context.by)
+        written = publish_commit(
+            self.space,
+            self.task,
+            submission.commit,
+            build_agent_identity(self.run, self.context.session),
+            claims=submission.claims,
+            flags=submission.flags,
+            denied_hosts=submission.denied_hosts,
+            origin=submission.origin,
+            worker_report=await self._build_report(gate_result, submission.commit),
+            key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
+        )
+        if written is not None:
+            self._record_test_runs(written.id, replace(judgement, gate=gate_result))
+            if vote is not None:
+                reason = (
+                    "" if self.space.scan_for_secrets(vote.reason, place="reason") else vote.reason
+                )
+                body = Vote(candidate=written.id, score=0 if vote.rejects else 100, reason=reason)
+                self.space.append(Draft(body=body), vote.by)
+        self.verdict = gate_result.verdict
+        return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
+
+    def _build_origin(self, submission: Submission) -> Origin:
+        branch_tests, own_tests = self.context.tests, self.task.body.tests
+        # The target as it was when the agent started: it cannot pass tests added since.
+        target = commits.find_merge_base(self.space.repository, branch_tests.onto, self.base)
+        return Origin(
+            base=self.base,
+            name=self.run.label,
+            queue_target=target or self.base,
+            outcome=Evidence(
+                question=submission.question,
+                unfinished=submission.unfinished,
+                repeats_unfinished=self._is_same_as_unfinished_attempt(submission.commit),
+                test_count_change_before_rebase=self.plan.promised_tests,
+                uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
+            ),
+        )
+
+    def _is_same_as_unfinished_attempt(self, commit: str) -> bool:
+        """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
+        if self.plan.initial_change is None or not self.plan.continues_unfinished:
+            return False
+        return is_same_change(self.space.repository, self.plan.initial_change, (self.base, commit))
+
+    async def _run_hooks(
+        self, gate_result: GateResult, submission: Submission
+    ) -> tuple[GateResult, Submission]:
+        """Run the user's commit hooks; return the verdict and the message as they leave them."""
+        # The candidate has no id yet, so the trailer uses its commit as a placeholder.
+        message = build_commit_message(
+            self.task.body.title, submission.claims.message or "", self.run.name, submission.commit
+        )
+        runner = self.context.tests.runner
+        outcome = await run_commit_hooks(
+            self.context.tests.test_env,
+            self.base,
+            submission.commit,
+            message,
+            os.path.join(runner.directory, f"test-hooks-{self.task.id[:12]}-{self.run.slot}"),
+            self.space.get_run_path(self.task.id, f"{self.run.label}.hooks.log"),
+            runner.environments,
+        )
+        if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
+            self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
+        elif outcome.rejection:
+            return to_rejected_result(self.space, gate_result, outcome.rejection), submission
+        elif (edited := clean_message(outcome.message)) != clean_message(message):
+            claims = replace(submission.claims, message=edited[:MESSAGE_CHARS_MAX])
+            return gate_result, replace(submission, claims=claims)
+        return gate_result, submission
+
+    def _select_reviewer(self, verdict: Verdict) -> str | None:
+        policy = self.context.reviews
+        if not _may_land(verdict):
+            return None
+        if policy.reviewer is not None:
+            return policy.reviewer
+        # Counting cannot detect a disarmed assertion, so edited tests are always reviewed.
+        if verdict.kind == "verified" and not verdict.edited_tests:
+            return None
+        return choose_reviewer(self.plan.agent, policy.pool)
+
+    async def _request_review(self, gate_result: GateResult, commit: str) -> Review | None:
+        """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
+        reviewer = self._select_reviewer(gate_result.verdict)
+        if reviewer is None:
+            return None
+        space, task, runner = self.space, self.task, self.context.tests.runner
+        questions = list_questions(
+            space.refresh_view(), get_trusted_replicas(space.refresh_view(), space.replica), task.id
+        )
+        answers = format_answers(questions)
+        os.makedirs(runner.directory, exist_ok=True)
+        try:
+            return await review_candidate(
+                await runner.environments.prepare(commit),
+                (self.base, commit),
+                reviewer,
+                f"{prompts.load_prompt_with_note(space, task)}{answers}",
+                tempfile.mkdtemp(prefix="review-", dir=runner.directory),
+                space.get_run_path(task.id, f"{self.run.label}.review.log"),
+                lambda answer: space.append(
+                    Draft(body=answer.build_cost_entry("reviewer", task.id)), self.context.by
+                ),
+                verdict=gate_result.verdict,
+            )
+        except WaggleError as error:
+            self._emit("warning", message=f"{error.message}; keeping the verdict of the tests")
+            return None
+
+    def _apply_vote(self, gate_result: GateResult, vote: Review) -> GateResult:
+        if vote.rejects:
+            reason = f"the reviewer {vote.by.name} rejected it: {vote.reason}"
+            return to_rejected_result(self.space, gate_result, reason)
+        return replace(gate_result, verdict=replace(gate_result.verdict, approved_by=vote.by.name))
+
+    async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
+        verdict, rebased = gate_result.verdict, self.plan.rebases
+        repeats = None
+        if rebased is not None:
+            old = candidates.get_origin(self.space.refresh_view(), rebased)
+            old_change = (old.base or "", old.commit or "")
+            is_same = await asyncio.to_thread(
+                is_same_change, self.space.repository, old_change, (self.base, commit)
+            )
+            repeats = rebased if is_same else None
+        return WorkerReport(
+            base=self.base,
+            on=self.plan.based_on,
+            passed=_may_land(verdict),
+            rivals=self.plan.is_race,
+            person=await asyncio.to_thread(self._read_git_identity),
+            review=await asyncio.to_thread(self._explain_required_approval, gate_result, commit)
+            or None,
+            verdict=replace(verdict, counted_with=self.context.tests.digest),
+            held_for=self.plan.held_for[-HELD_FOR_MAX:],
+            repeats=repeats,
+        )
+
+    def _explain_required_approval(self, gate_result: GateResult, commit: str) -> str:
+        """Return why the candidate needs approval, or the marker for older versions."""
+        if gate_result.verdict.awaits_review:
+            return gate_result.verdict.reason
+        changed = commits.list_file_changes(self.space.repository, self.base, commit)
+        if reason := self.context.reviews.explain_operator_review([file.path for file in changed]):
+            return reason
+        if self._is_from_forge and (reason := explain_ci_change(file.path for file in changed)):
+            return reason
+        change, environments = gate_result.evidence.change, self.context.tests.runner.environments
+        is_beyond_old_gate = (
+            self.plan.held_for
+            or change.harness
+            or change.opened_tests
+            or environments.compute_key(self.base) != environments.compute_key(commit)
+        )
+        return NEWER_GATE if is_beyond_old_gate else ""
+
+    def _read_git_identity(self) -> str:
+        """Return the user's git identity as `Name <address>`."""
+        git = commits.open_common_git(self.space.repository)
+        name, email = (
+            git.run_text("config", key, ok_statuses=(0, 1))
+            .replace("<", "")
+            .replace(">", "")
+            .strip()
+            for key in ("user.name", "user.email")
+        )
+        return f"{name or email} <{email}>"[:1024] if name or email else _DEFAULT_IDENTITY
+
+    def _record_test_runs(self, candidate: str, judgement: Judgement) -> None:
+        key, verdict = f"work/check/{candidate[:16]}", judgement.verdict
+        record_checks(self.space, candidate, judgement, lambda number: f"{key}/{number}")
+        for test_run in judgement.test_runs:
+            self._emit(
+                "check",
+                candidate=candidate,
+                command=test_run.command,
+                exit=test_run.ended.exit,
+                duration_ms=test_run.ended.duration_ms,
+                message=None if _may_land(verdict) else verdict.reason,
+                log=test_run.log,
+            )
+
+    def _describe_outcome(self, gate_result: GateResult) -> str:
+        """Return the note on the run: what the next agent needs to know about a failure."""
+        verdict = gate_result.verdict
+        if verdict.kind != "failed":
+            return ""
+        is_test_failure = verdict.failing_tests or not gate_result.evidence.rejection
+        if gate_result.own is None or not is_test_failure:
+            return verdict.reason
+        output = read_failure_output(self.space, gate_result.own, verdict.failing_tests)
+        return f"{verdict.reason}\n{output}".strip()
+
+    def _emit(self, event: EventName, **fields: str | int | None) -> None:
+        fields |= {"slot": self.run.slot, "agent": self.run.name}
+        self.context.listen(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
+
+
+def _may_land(verdict: Verdict) -> bool:
+    """Return whether the candidate can land, either now or once it is approved."""
+    return verdict.is_accepted or verdict.awaits_review

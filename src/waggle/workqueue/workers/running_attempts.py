@@ -1,0 +1,155 @@
+"""The attempts that are running on a worker: their slots, their claims and their errors."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.workers.background import run_in_background, to_waggle_error
+from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
+
+ERRORS_MAX = 3
+"""The worker stops when this many attempts at a task in a row cannot be run."""
+ERROR_PAUSE_S = 30.0
+UNJUDGED_TASKS_MAX = 2
+"""The worker stops when the finished work of this many tasks cannot be judged."""
+ATTEMPTS_PER_JOB_MAX = 3
+"""No agent starts while this many attempts per job are running, being judged or waiting for it."""
+
+
+class RunningAttempt(Struct):
+    """An attempt that is running on this worker."""
+
+    job: asyncio.Task[None]
+    plan: AttemptPlan
+    progress: AttemptProgress
+    attempts: AttemptContext
+    """The context that it was started with. The target's policy may have changed since."""
+    stopped: bool = False
+
+
+class RunningAttempts:
+    """Runs each claimed attempt as a job, and keeps every error that ends one."""
+
+    def __init__(
+        self, context: WorkerContext, options: WorkerOptions, wakeup: asyncio.Event
+    ) -> None:
+        """Store the dependencies. `wakeup` is set whenever a slot becomes free."""
+        self.unjudged: dict[str, WaggleError] = {}
+        """The tasks whose finished work this worker could not judge, and does not take again."""
+        self.keeps_reservations = False
+        """Set when the worker is interrupted, and has no time to wait for the ledger."""
+        self._context = context
+        self._wakeup = wakeup
+        self._by_claim: dict[str, RunningAttempt] = {}
+        self._test_slots = asyncio.Semaphore(options.jobs * options.race)
+        self._reserved: set[str] = set()
+        self._errors: dict[str, list[WaggleError]] = {}
+        """Why the latest attempts at each task could not be run."""
+        self._crashes: list[BaseException] = []
+        """The exceptions that escaped from a job, such as while it released its claim."""
+
+    def __iter__(self) -> Iterator[RunningAttempt]:
+        return iter(self._by_claim.values())
+
+    def __len__(self) -> int:
+        return len(self._by_claim)
+
+    def list_tasks(self) -> set[str]:
+        """Return the tasks of all attempts."""
+        return {attempt.plan.task for attempt in self}
+
+    def list_working(self) -> list[RunningAttempt]:
+        """Return the attempts that occupy an agent. The others are being judged or wait for it."""
+        return [attempt for attempt in self if attempt.progress.working]
+
+    def has_free_slot(self, jobs: int, *, waits_for_verdicts: bool) -> bool:
+        """Return whether another agent may start, with at most `jobs` of them at a time."""
+        attempts_max = jobs if waits_for_verdicts else jobs * ATTEMPTS_PER_JOB_MAX
+        return len(self.list_working()) < jobs and len(self) < attempts_max
+
+    async def reserve(self, task: str) -> bool:
+        """Reserve `task` in the ledger. Return False if another device has it."""
+        self._reserved.add(task)  # first, because the call may outlive a cancellation
+        return await asyncio.to_thread(self._context.reserve, task)
+
+    def release_reservations(self) -> None:
+        """Release the reservations in the ledger that stopped attempts have left."""
+        for task in sorted(self._reserved):
+            self._context.unreserve(task)
+
+    def start(self, attempts: AttemptContext, plans: Sequence[AttemptPlan], claim: str) -> None:
+        """Run `plans`, which are one attempt or a race, and then release `claim`."""
+        progress = AttemptProgress(
+            working=len(plans), test_slots=self._test_slots, wakeup=self._wakeup
+        )
+        job = asyncio.create_task(self._run(attempts, plans, claim, progress))
+        job.add_done_callback(lambda _job: self._remove(claim))
+        self._by_claim[claim] = RunningAttempt(job, plans[0], progress, attempts)
+
+    def stop(self, attempt: RunningAttempt, reason: str) -> None:
+        """Cancel `attempt`, and report the `reason`."""
+        self._context.notify("stopped", f"{reason}; its progress is saved", attempt.plan.task)
+        attempt.stopped = True
+        attempt.job.cancel()
+
+    async def cancel_all(self) -> None:
+        """Cancel all attempts and wait until they have saved their progress."""
+        for attempt in self:
+            if not attempt.stopped:  # a second cancellation would interrupt its cleanup
+                attempt.stopped = attempt.job.cancel()
+        if self:
+            await asyncio.wait([attempt.job for attempt in self])
+
+    def raise_fatal_error(self, *, is_exiting: bool = False) -> None:
+        """Raise an error that the worker cannot continue with, or must not exit without."""
+        fatal = [*self._crashes]
+        fatal += [errors[-1] for errors in self._errors.values() if len(errors) >= ERRORS_MAX]
+        if is_exiting or len(self.unjudged) >= UNJUDGED_TASKS_MAX:
+            fatal += self.unjudged.values()
+        if fatal:
+            raise fatal[0]
+
+    async def _run(
+        self,
+        attempts: AttemptContext,
+        plans: Sequence[AttemptPlan],
+        claim: str,
+        progress: AttemptProgress,
+    ) -> None:
+        task = plans[0].task
+        try:
+            with run_in_background(attempts.keep_claim_alive(claim)):
+                if len(plans) > 1:
+                    await attempts.run_race(plans, progress)
+                else:
+                    await attempts.run_attempt(plans[0], progress)
+            self._errors.pop(task, None)
+        except Exception as cause:  # noqa: BLE001 - reported, and raised if it repeats
+            await self._record_error(task, to_waggle_error(cause))
+        finally:
+            attempts.release_claim(claim)
+            if not plans[0].joins_agent and not self.keeps_reservations:
+                await asyncio.shield(asyncio.to_thread(self._context.unreserve, task))
+                self._reserved.discard(task)
+
+    async def _record_error(self, task: str, error: WaggleError) -> None:
+        self._context.notify("warning", f"{error.message}. {error.next_step}", task)
+        if isinstance(error, NotJudgedError):
+            self.unjudged[task] = WaggleError(error.code, error.message, error.next_step)
+            return
+        errors = self._errors.setdefault(task, [])
+        errors.append(error)
+        if len(errors) < ERRORS_MAX:  # the network may recover
+            await asyncio.sleep(ERROR_PAUSE_S * len(errors) ** 2)
+
+    def _remove(self, claim: str) -> None:
+        job = self._by_claim.pop(claim).job
+        if not job.cancelled() and (error := job.exception()):
+            self._crashes.append(error)
+        self._wakeup.set()

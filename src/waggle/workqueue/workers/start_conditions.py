@@ -1,0 +1,167 @@
+"""Whether a worker may start agents now, on which tasks, and with which clients."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Collection
+
+from msgspec import Struct
+
+from waggle.space import LocalSpace
+from waggle.state.runs import list_race_tasks
+from waggle.utils.text import format_count, format_local_time
+from waggle.view.pools import is_enrolled
+from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
+from waggle.workqueue.integration.loader import get_vendor
+from waggle.workqueue.integration.model import QueuedTask, QueueState
+from waggle.workqueue.scheduling.budget import compute_budget_use
+from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_vendor_backoffs
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.worker_setup import WorkerOptions
+
+DISK_BYTES_MIN = 10**9
+"""No agent starts if less disk space than this is free."""
+SHARED_FAILURES_MAX = 2
+"""No more agents start once this many of a worker's tasks have failed only as the target does."""
+
+
+class StartConditions(Struct, frozen=True):
+    """The limits on starting agents under one configuration of a worker."""
+
+    space: LocalSpace
+    options: WorkerOptions
+    now_ms: Callable[[], int]
+    policy_error: str
+    """Why the target's policy prevents agents from starting, or ""."""
+    allows_forge_tasks: bool
+    """Whether the worker's sandbox is restricted as tasks from a forge require."""
+    taken: Collection[str] = ()
+    """The tasks that count towards the worker's `max_tasks`."""
+    unjudged: Collection[str] = ()
+    """The tasks whose finished work the worker could not judge."""
+
+    def explain_start_blocked(self, snapshot: Snapshot) -> str:
+        """Return why no agent may start now, or "" if they may."""
+        space = self.space
+        db = space.refresh_view()
+        trusted = get_trusted_replicas(db, space.replica)
+        if self.policy_error:
+            return self.policy_error
+        if snapshot.queue.paused is not None:
+            return f"work is paused: {snapshot.queue.paused}"
+        # One invited worker whose clock is ahead must not stop every other device.
+        if any(
+            replica in trusted and not is_enrolled(db, replica)
+            for replica in list_replicas_with_future_entries(db)
+        ):
+            return (
+                "this device's clock is behind those of other devices; agents start once it is "
+                "corrected"
+            )
+        if self.is_budget_spent():
+            return "the budget is used up; see `waggle cost` for details"
+        if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
+            return "this disk has less than 1 GB free"
+        return self.explain_target_failure(snapshot)
+
+    def explain_target_failure(self, snapshot: Snapshot) -> str:
+        """Return why the target's own failure stops the worker, or "" if it does not."""
+        tasks = (snapshot.tasks[task] for task in self.taken if task in snapshot.tasks)
+        count, name = sum(task.shares_target_failure for task in tasks), snapshot.target.name
+        if count < SHARED_FAILURES_MAX:
+            return ""
+        return (
+            f"{count} tasks have failed only because {name} fails its own tests, so no more agents "
+            f"start; fix {name}, or add a task that does with `waggle task add TITLE --priority 1` "
+            "and run `waggle work` again"
+        )
+
+    def may_take_task(self, task: QueuedTask) -> bool:
+        """Return whether a task is trusted, has the requested labels and is within the limits."""
+        if self.has_taken_enough() and task.id not in self.taken:
+            return False
+        if (
+            task.id in self.unjudged
+            or not task.is_trusted
+            or not {*self.options.labels} <= {*task.labels}
+        ):
+            return False
+        if task.is_from_forge and not self.allows_forge_tasks:
+            return False
+        limit = self.options.task_microusd
+        return limit is None or self._compute_budget_use(task=task.id) < limit
+
+    def has_taken_enough(self) -> bool:
+        """Return whether the worker has taken as many tasks as it may."""
+        return self.options.max_tasks is not None and len(self.taken) >= self.options.max_tasks
+
+    def explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
+        """Return which ready tasks are refused for their origin and how to allow them, or ""."""
+        ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
+        untrusted = [
+            task
+            for task in map(snapshot.queue.tasks.__getitem__, ready)
+            if not task.is_trusted and {*self.options.labels} <= {*task.labels}
+        ]
+        if not untrusted:
+            return ""
+        subject = f"{len(untrusted)} tasks come" if len(untrusted) > 1 else "a task comes"
+        devices = list(dict.fromkeys(task.untrusted_device[:12] for task in untrusted))
+        origin = format_count(len(devices), "untrusted device")
+        return (
+            f"{subject} from {origin if len(devices) > 1 else 'an untrusted device'}; if "
+            f"{devices[0]} is yours, run `waggle members trust {devices[0]} --operator --reason "
+            "mine` here, or start this worker in a fresh clone with WAGGLE_INVITE set to the "
+            "output of `waggle members invite` there"
+        )
+
+    def list_ready_race_tasks(self, snapshot: Snapshot) -> list[str]:
+        """Return the tasks that races have left open and that this worker may take."""
+        races = list_race_tasks(self.space.refresh_view()) & snapshot.tasks.keys()
+        ready = (task for task in sorted(races) if snapshot.tasks[task].state == "ready")
+        return [task for task in ready if self.may_take_task(snapshot.queue.tasks[task])]
+
+    def list_delayed_retries(self, snapshot: Snapshot) -> list[ScheduledTask]:
+        """Return the tasks that this worker may retry once their delay after a failure ends."""
+        now_ms = self.now_ms()
+        return [
+            item
+            for item in snapshot.tasks.values()
+            if item.state == "ready" and item.ready_ms > now_ms and not item.candidate_to_rebase
+            if self.may_take_task(snapshot.queue.tasks[item.task])
+        ]
+
+    def explain_refused_work(self, snapshot: Snapshot) -> str | None:
+        """Return why ready tasks cannot start, unless the user's labels or budget are the cause."""
+        ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
+        if not any(self.may_take_task(snapshot.queue.tasks[task]) for task in ready):
+            return self.explain_untrusted_tasks(snapshot) or None
+        if self.is_budget_spent():
+            return None
+        if snapshot.queue.paused is not None:
+            return f"work is paused: {snapshot.queue.paused}; `waggle resume` ends the pause"
+        return self.explain_start_blocked(snapshot) or None
+
+    def is_budget_spent(self) -> bool:
+        """Return whether the agents' cost has reached the budget."""
+        limit = self.options.budget_microusd
+        return limit is not None and self._compute_budget_use(self.options.since_ms) >= limit
+
+    def _compute_budget_use(self, since_ms: int = 0, task: str | None = None) -> int:
+        db = self.space.refresh_view()
+        trusted = get_trusted_replicas(db, self.space.replica)
+        return compute_budget_use(db, trusted, since_ms=since_ms, task=task)
+
+    def list_available_agents(self, queue_state: QueueState) -> list[str]:
+        """Return the agents whose clients are not at a usage limit on this device."""
+        backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
+        return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
+
+    def explain_usage_limit(self, queue_state: QueueState) -> str:
+        """Return until when all clients are at a usage limit, or "" if one is available."""
+        if self.list_available_agents(queue_state):
+            return ""
+        backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
+        ends_ms = min(backoffs[get_vendor(agent)] for agent in self.options.agents)
+        reason = "each is at a usage limit, or exited immediately without changes twice in a row"
+        return f"no agent can start before {format_local_time(ends_ms)}: {reason}"

@@ -1,0 +1,379 @@
+"""Run one agent on one task: its starting point, its prompt and the delivery of its candidate."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable, Collection, Sequence
+from typing import Protocol
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from waggle.agents.clients import clients
+from waggle.agents.events import Event
+from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.races.feedback import build_revision_prompt_and_work
+from waggle.agents.races.resume import build_resume_prompt_and_work
+from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.runs import prompts
+from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.instructions import build_instructions
+from waggle.agents.runs.run_context import BrokerPool, RaceContext, RaceOptions
+from waggle.agents.runs.sessions import EarlierWork
+from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.ranking import ballot, outcome
+from waggle.ranking.ballot import Standing
+from waggle.ranking.rules import DEFAULT_RULE
+from waggle.ranking.verdicts import format_verdict
+from waggle.sandbox.process import remove_pid_file
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import ResultChosen
+from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.state.forge import read_revision_runs
+from waggle.state.forge_entries import ForgeRevision
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
+from waggle.state.task_lists import is_forge_task
+from waggle.state.tasks import Task, find_task
+from waggle.testrunner.runner import TestEnvironment
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
+from waggle.workqueue.workers.background import to_waggle_error
+from waggle.workqueue.workers.cleanup import TASK_DIR_CHARS
+from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
+from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
+
+LEASE_S = 900
+"""How long a worker keeps a task without renewing its claim."""
+REBASE_TIMEOUT_S = 600.0
+"""The time limit for an agent to rebase a candidate onto the branch."""
+JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
+"""The pauses after which finished work is judged again if judging it raised an error."""
+_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+
+
+class NotJudgedError(WaggleError):
+    """An agent's finished work could not be judged. The next worker resumes its run."""
+
+
+class AttemptProgress(Struct, kw_only=True):
+    """How far the agents under one claim have come."""
+
+    working: int
+    """How many of them have not submitted their work."""
+    test_slots: asyncio.Semaphore
+    """Limits how many of the worker's candidates are judged concurrently."""
+    wakeup: asyncio.Event
+    """Set when one of them submits its work."""
+    authors: set[str] = field(default_factory=set)
+    """Their names, as `replica/agent`."""
+
+
+class ClosableBrokers(BrokerPool, Protocol):
+    """Brokers that can be closed."""
+
+    def close(self) -> None:
+        """Close the broker sockets."""
+
+
+class AttemptContext(Struct, frozen=True, kw_only=True):
+    """The state that all attempts of a worker share."""
+
+    space: LocalSpace
+    by: Agent
+    """The worker, which holds the claims."""
+    logins: LoginManager
+    open_brokers: Callable[[str], ClosableBrokers]
+    merge_cache: MergeCache
+    options: RaceOptions
+    delivery: DeliveryContext
+    listen: Callable[[Event], None]
+    bases: list[str] = field(default_factory=list)
+    """The commits whose environments running agents use."""
+    forge_guard: ForgeGuard = field(default_factory=ForgeGuard)
+
+    # --- claims ----------------------------------------------------------------------------
+
+    def claim_task(self, task: str, over: Sequence[str] = ()) -> str:
+        """Claim a task for this worker and return the claim's id."""
+        body = TaskClaim(task=task, lease_s=LEASE_S, over=tuple(over))
+        return self.space.append(Draft(body=body), self.by).id
+
+    def release_claim(self, claim: str) -> None:
+        """Release a claim so that others can take the task."""
+        self.space.append(Draft(body=TaskRelease(claims=(claim,))), self.by)
+
+    async def keep_claim_alive(self, claim: str) -> None:
+        """Renew a claim periodically until this coroutine is canceled."""
+        while True:
+            await asyncio.sleep(LEASE_S / 3)
+            self.renew_claim(claim)
+
+    def renew_claim(self, claim: str, lease_s: int = LEASE_S) -> None:
+        """Extend a claim until `lease_s` from now."""
+        self.space.append(Draft(body=TaskRenew(claim=claim, lease_s=lease_s)), self.by)
+
+    # --- the attempt -----------------------------------------------------------------------
+
+    async def run_attempt(self, plan: AttemptPlan, progress: AttemptProgress) -> None:
+        """Run an agent on a task, test its change, and publish the candidate with its verdict."""
+        with contextlib.ExitStack() as stack:
+            # Prepare before planning the run, because a failed setup is not an attempt at the task.
+            await self._hold_environment(plan.base, stack)
+            task = find_task(self.space.refresh_view(), plan.task)
+            run = self._find_resumable_run(task, plan, progress.authors)
+            if run is None:
+                run = self._plan_new_run(task, plan)
+            elif run.command != clients.abbreviate_home(plan.agent):
+                plan = replace(plan, agent=run.command)
+            progress.authors.add(f"{self.space.replica}/{run.name}")
+            test_env = await self._hold_environment(run.base or plan.base, stack)
+            if not is_forge_task(self.space.refresh_view(), task.id):
+                test_env = self.forge_guard.reopen_for_local_task(test_env)
+            await self._run_agent(task, run, plan, test_env, progress)
+
+    async def _hold_environment(self, commit: str, stack: contextlib.ExitStack) -> TestEnvironment:
+        """Return the environment of `commit`, which is not removed until `stack` closes."""
+        self.bases.append(commit)
+        stack.callback(self.bases.remove, commit)
+        return await self.delivery.tests.runner.environments.prepare(commit)
+
+    async def _run_agent(
+        self,
+        task: Task,
+        run: Run,
+        plan: AttemptPlan,
+        test_env: TestEnvironment,
+        progress: AttemptProgress,
+    ) -> None:
+        base = run.base or plan.base
+        brokers = self.open_brokers(task.id)
+        limit = REBASE_TIMEOUT_S if plan.rebases else self.options.timeout_s
+        directory = os.path.join(self.options.directory, task.id[:TASK_DIR_CHARS])
+        options = RaceOptions(
+            directory=directory,
+            jobs=1,
+            checkpoint_s=self.options.checkpoint_s,
+            timeout_s=limit,
+            silence_s=self.options.silence_s,
+            session=self.options.session,
+        )
+        prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
+        delivery = Delivery(self.delivery, task, run, plan)
+        has_submitted = False
+
+        async def publish(submission: Submission) -> DeliveryResult:
+            nonlocal has_submitted
+            has_submitted = True
+            progress.working -= 1
+            progress.wakeup.set()
+            return await self._deliver(delivery, submission, progress.test_slots)
+
+        attempt = AttemptRunner(
+            self.space,
+            task,
+            run,
+            options,
+            RaceContext(test_env=test_env, brokers=brokers, logins=self.logins),
+            self._build_listener(plan, delivery),
+            prompt,
+            publish=publish,
+            start_commit=await asyncio.to_thread(
+                self._build_start_commit, base, plan.initial_change
+            ),
+            earlier=earlier,
+        )
+        try:
+            tree = await attempt.get_or_create_worktree()
+            await attempt.execute(tree)
+        except asyncio.CancelledError:
+            if not has_submitted:  # the signal that stops the worker may have ended it
+                remove_pid_file(attempt.outcome_path)
+            self._record_stop(attempt, "its worker stopped")
+            raise
+        except NotJudgedError as error:
+            self._record_stop(attempt, error.message)
+            raise
+        finally:
+            await asyncio.to_thread(brokers.close)
+
+    async def _deliver(
+        self, delivery: Delivery, submission: Submission, test_slots: asyncio.Semaphore
+    ) -> DeliveryResult:
+        """Judge and publish `submission`. Raise NotJudgedError if that keeps raising an error."""
+        delays_s = list(JUDGE_RETRY_DELAYS_S)
+        while True:
+            try:
+                async with test_slots:
+                    return await delivery.publish(submission)
+            except Exception as cause:
+                error = to_waggle_error(cause)
+                if error.code in REFUSAL_CODES:
+                    raise
+                message = f"the agent's work is kept, but could not be judged: {error.message}"
+                if not delays_s:
+                    next_step = f"{error.next_step} The next `waggle work` here judges it again."
+                    raise NotJudgedError(error.code, message, next_step) from cause
+            message += f"; trying again in {delays_s[0]:g} s"
+            self.listen(Event(event="warning", task=delivery.task.id, message=message))
+            await asyncio.sleep(delays_s.pop(0))
+
+    def _record_stop(self, attempt: AttemptRunner, note: str) -> None:
+        """End a run without an outcome. Its work is checkpointed, so any worker can continue."""
+        note = clients.abbreviate_home(note)[:NOTE_CHARS_MAX]
+        end = RunEnd(
+            task=attempt.task.id,
+            slot=attempt.run.slot,
+            status="stopped",
+            note="" if self.space.scan_for_secrets(note, place="note") else note,
+            tokens=attempt.conversation.tokens,
+            cost_microusd=attempt.conversation.cost_microusd,
+        )
+        self.space.append(Draft(body=end), attempt.by)
+
+    def _build_prompt(
+        self, task: Task, run: Run, plan: AttemptPlan
+    ) -> tuple[str, EarlierWork | None]:
+        """Return the agent's prompt, and the conversation that it resumes, if any."""
+        commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
+        commit_rules = build_commit_hook_prompt_hint(self.space.repository)
+        instructions = build_instructions(plan.agent, commands, commit_rules)
+        if plan.revises:
+            prompt, earlier = build_revision_prompt_and_work(
+                self.space, task, run, plan.revises, plan.feedback
+            )
+            earlier = replace(earlier, message=f"{earlier.message}{plan.extra_prompt}")
+            return f"{prompt}{plan.extra_prompt}{instructions}", earlier
+        prompt = (
+            f"{prompts.load_prompt_with_note(self.space, task)}{plan.extra_prompt}{instructions}"
+        )
+        if plan.answered is None:
+            return prompt, None
+        return build_resume_prompt_and_work(self.space, task, run, plan.answered, prompt)
+
+    def _build_listener(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
+        """Return a listener that adds what an attempt starts from, and the verdict at its end."""
+        description = "rebasing an earlier candidate" if plan.rebases else ""
+        description = description or (
+            f"joining {plan.joins_agent} on this task" if plan.joins_agent else ""
+        )
+        description = description or ("revising its pull request" if plan.revises else "")
+        description = description or ("continuing with your answer" if plan.answered else "")
+        description = description or (
+            "continuing an earlier attempt" if plan.initial_change else ""
+        )
+
+        def listen(event: Event) -> None:
+            verdict = delivery.verdict
+            if event.event == "started" and description:
+                event = replace(event, message=description)
+            elif event.event == "ended" and verdict is not None:
+                message = event.message or format_verdict(verdict)
+                event = replace(event, verdict=verdict.kind, message=message)
+            self.listen(event)
+
+        return listen
+
+    async def run_race(self, plans: Sequence[AttemptPlan], progress: AttemptProgress) -> None:
+        """Run several agents on a task, and choose the best candidate once all have ended."""
+        attempts = (self.run_attempt(plan, progress) for plan in plans)
+        outcomes = await asyncio.gather(*attempts, return_exceptions=True)
+        db = self.space.refresh_view()
+        task = find_task(db, plans[0].task)
+        trusted = get_trusted_replicas(db, self.space.replica)
+        task_ballot = ballot.read_ballot(db, task.id, trusted, self.space.replica)
+        eligible = tuple(
+            candidate for candidate in task_ballot.candidates if _may_be_chosen(candidate)
+        )
+        rule = outcome.parse_rule_expression(task.body.rule or DEFAULT_RULE)
+        for ranked in outcome.rank_candidates(
+            replace(task_ballot, candidates=eligible), rule
+        ).places[:1]:
+            self.space.append(Draft(body=ResultChosen(candidate=ranked.candidate.id)), self.by)
+        errors = [error for error in outcomes if isinstance(error, BaseException)]
+        errors.sort(key=lambda error: not isinstance(error, NotJudgedError))
+        for error in errors[1:]:  # only one can be raised
+            self.listen(Event(event="warning", task=task.id, message=str(error) or repr(error)))
+        if errors:
+            raise errors[0]
+
+    def _find_resumable_run(
+        self, task: Task, plan: AttemptPlan, resumed: Collection[str]
+    ) -> Run | None:
+        """Return an unfinished local run that serves `plan`, apart from those in `resumed`.
+
+        A run that ended without its outcome being recorded needs no agent, so any plan takes it.
+        Otherwise the run must be the same agent's, and its client must keep its conversation.
+        """
+        if plan.joins_agent or plan.answered:
+            return None
+        command = clients.abbreviate_home(plan.agent)
+        db, local_replica = self.space.refresh_view(), self.space.replica
+        revisions = read_revision_runs(db, [local_replica])
+        rebased = {
+            run.slot: run.refits
+            for run in list_worker_runs(db)
+            if (run.task, run.replica) == (task.id, local_replica)
+        }
+        for run in reversed(list_runs(db, task.id, local_replica)):
+            is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
+            if (
+                not is_unfinished
+                or f"{local_replica}/{run.name}" in resumed
+                or rebased.get(run.slot) != plan.rebases
+                or revisions.get((task.id, local_replica, run.slot))
+                != _describe_revision(plan, run.slot)
+                or list_comments_for_run(db, task.id, local_replica, run.slot)
+            ):
+                continue
+            if os.path.exists(self.space.get_run_path(task.id, f"{run.label}.outcome.json")):
+                return run
+            has_conversation = clients.resolve_logged_spec(run.command).output_format
+            if run.command == command and has_conversation and not plan.rebases:
+                return run
+        return None
+
+    def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:
+        run_plan = build_next_run_plan(self.space, task.id, plan.agent)
+        body = replace(run_plan, base=plan.base, on=plan.based_on, refits=plan.rebases)
+        entries = (body, _describe_revision(plan, body.slot))
+        self.space.append_all([Draft(body=entry) for entry in entries if entry], self.by)
+        local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
+        return next(run for run in local_runs if run.slot == body.slot)
+
+    def _build_start_commit(self, base: str, change: tuple[str, str] | None) -> str | None:
+        """Return a commit of an earlier change merged onto `base`, or None if it does not apply."""
+        if change is None:
+            return None
+        try:
+            changes = self.merge_cache.create_memory_tree(base).merge(*change)
+        except WaggleError:  # the earlier change is damaged, so the agent starts from scratch
+            return None
+        if isinstance(changes, MergeConflict) or not changes:
+            return None
+        name, _, email = _DEFAULT_IDENTITY[:-1].partition(" <")
+        new_commit = NewCommit(
+            changes=changes, message="earlier progress\n", name=name, email=email, at_s=0
+        )
+        return write_commits(self.space.repository, base, [new_commit])[0].commit
+
+
+def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
+    """Return the entry that marks the run `slot` as a revision, or None if `plan` is not one."""
+    if plan.revises is None:
+        return None
+    keys = tuple(feedback.feedback_key for feedback in plan.feedback)
+    return ForgeRevision(task=plan.task, slot=slot, candidate=plan.revises, feedback=keys)
+
+
+def _may_be_chosen(candidate: Standing) -> bool:
+    verdict = candidate.verdict
+    if verdict is None or candidate.rejected is not None:
+        return False
+    return verdict.is_accepted or verdict.awaits_review

@@ -1,0 +1,81 @@
+"""Claims on the trees of the integration branch, so that only one device tests each."""
+
+from __future__ import annotations
+
+import asyncio
+
+from msgspec import Struct
+
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import OpenTreeClaim, TreeClaim, list_open_tree_claims
+from waggle.utils.ids import get_writer_replica
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
+from waggle.workqueue.workers.worker_setup import WorkerContext
+
+TREE_BID_S = 20
+"""How long a claim to test a tree lasts if its device does not start the tests."""
+TREE_LEASE_S = 120
+"""How long a device that is testing a tree keeps its claim without renewing it."""
+TREE_RIVAL_WAIT_MS = 3000
+"""How long the first claimant of a tree waits to learn whether a later one has already started."""
+
+
+class TreeClaims(Struct, frozen=True):
+    """One worker's claims to run the test commands with the digest `tests`."""
+
+    space: LocalSpace
+    by: Agent
+    tests: str
+    context: WorkerContext
+
+    def list_claimed_by_others(self) -> set[str]:
+        """Return the trees that other workers are testing, or are about to."""
+        return {claim.tree for claim in self._list_claims() if claim.writer != self._writer}
+
+    async def acquire(self, tree: str) -> bool:
+        """Claim a tree, and return whether it is this worker's turn to test it."""
+        if tree in self.list_claimed_by_others():
+            return False
+        self._append_claim(tree, TREE_BID_S)
+        turn = await self._sync_and_decide(tree, 0)
+        if turn == "wait":
+            await asyncio.sleep(TREE_RIVAL_WAIT_MS / 1000)
+            turn = await self._sync_and_decide(tree, TREE_RIVAL_WAIT_MS)
+        return turn == "go"
+
+    async def hold(self, tree: str) -> None:
+        """Confirm the claim on a tree, and renew it until this coroutine is canceled."""
+        while True:
+            self._append_claim(tree, TREE_LEASE_S)
+            if self._has_peers():
+                await asyncio.to_thread(self.context.send)
+            await asyncio.sleep(TREE_LEASE_S / 2)
+
+    async def _sync_and_decide(self, tree: str, waited_ms: int) -> Turn:
+        if self._has_peers():
+            await asyncio.to_thread(self.context.sync)
+        claims = [claim for claim in self._list_claims() if claim.tree == tree]
+        if all(claim.writer == self._writer for claim in claims):
+            return "go"  # even if its own claim has ended, as it does for a tree it tested before
+        bids = (build_bid(claim.writer, claim.at, claim.ends_ms, TREE_BID_S) for claim in claims)
+        return decide_turn(bids, self._writer, waited_ms, TREE_RIVAL_WAIT_MS)
+
+    @property
+    def _writer(self) -> str:
+        return f"{self.space.replica}/{self.by.name}"
+
+    def _has_peers(self) -> bool:
+        return len(get_trusted_replicas(self.space.refresh_view(), self.space.replica)) > 1
+
+    def _list_claims(self) -> list[OpenTreeClaim]:
+        """Return the claims in force, except those of devices whose result would not count."""
+        db = self.space.refresh_view()
+        trusted = get_trusted_replicas(db, self.space.replica)
+        claims = list_open_tree_claims(db, self.tests, self.space.runtime.now_ms())
+        return [claim for claim in claims if get_writer_replica(claim.writer) in trusted]
+
+    def _append_claim(self, tree: str, lease_s: int) -> None:
+        body = TreeClaim(tree=tree, tests=self.tests, lease_s=lease_s)
+        self.space.append(Draft(body=body), self.by)

@@ -1,0 +1,223 @@
+"""Build a worker's configuration from its arguments and the target's current `.waggle.toml`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import time
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.events import Event
+from waggle.agents.races.run_planning import anchor_command_paths
+from waggle.agents.runs.client_sandbox import create_login_manager
+from waggle.agents.runs.run_context import RaceOptions
+from waggle.log.entry import Agent
+from waggle.merge.tree_merge import MergeCache
+from waggle.sandbox.base import Sandbox
+from waggle.sandbox.network.gateway import (
+    describe_partial_enforcement,
+    require_enforceable_allow_list,
+)
+from waggle.sandbox.services.checks import list_service_warnings, require_usable_services
+from waggle.space import LocalSpace
+from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.local_time import find_last_time
+from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.landing import saved_settings
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.workqueue.workers.delivery import DeliveryContext, ReviewPolicy
+from waggle.workqueue.workers.task_runner import AttemptContext, ClosableBrokers
+from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerOptions
+
+
+class WorkerArguments(Struct, frozen=True, kw_only=True):
+    """The part of a worker's configuration that does not change with the target's policy."""
+
+    name: str
+    settings: WorkSettings
+    """The name of the target branch, and the user's options for the test environment."""
+    directory: str
+    """The directory for the worker's checkouts."""
+    cwd: str
+    """The directory that relative paths in agent commands refer to."""
+    jobs: int | None
+    """The number of concurrent agents, or None for one of each."""
+    race: int
+    joins: bool
+    labels: tuple[str, ...]
+    until_ms: int | None
+    max_tasks: int | None
+    land: bool
+    silence_s: float
+    """How long a client may go without a response from its model."""
+    reviewer: str | None
+    """The agent that reviews every passing candidate."""
+    agents_review: bool
+    """Whether the worker's own agents may review what the tests cannot decide."""
+    session: str | None
+
+
+class WorkerFactory:
+    """Builds a worker's configuration, and rebuilds it when the target's policy changes."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        test_env: TestEnvironment,
+        arguments: WorkerArguments,
+        *,
+        resolve_policy: Callable[[LoadedPolicy], WorkPolicy],
+        resolve_tests: Callable[[TestOptions, str], TestConfig],
+        open_brokers: Callable[[str], ClosableBrokers],
+        listen: Callable[[Event], None],
+        now_ms: Callable[[], int],
+    ) -> None:
+        """Store the dependencies.
+
+        `resolve_policy` combines the target's policy with the user's options, and `resolve_tests`
+        returns the test environment for the combined options and a commit of the target.
+        """
+        self.by = Agent(name=arguments.name)
+        self.logins = create_login_manager(test_env)
+        self._space = space
+        self.test_env = test_env
+        """The environment of the latest configuration."""
+        self._repository = test_env.repository
+        self._arguments = arguments
+        self._resolve_policy = resolve_policy
+        self._resolve_tests = resolve_tests
+        self._open_brokers = open_brokers
+        self._listen = listen
+        self._now_ms = now_ms
+        self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
+        self._effective_policy = self._loaded_policy.policy
+
+    def get_policy(self) -> WorkPolicy:
+        """Return the policy of the latest configuration, with the user's options."""
+        return self._effective_policy
+
+    async def reload_config(self, target_commit: str) -> WorkerConfig | None:
+        """Return the configuration for a new target commit, or None if its policy is unchanged.
+
+        Raise the same errors as reading and resolving the policy.
+        """
+        loaded_policy = policy.read_policy(self._repository, target_commit)
+        services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
+        running = self.test_env.sandbox.policy.services
+        has_same_files = (services and services.files) == (running and running.files)
+        if loaded_policy == self._loaded_policy and has_same_files:
+            return None
+        effective_policy = self._resolve_policy(loaded_policy)
+        if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
+            message = f"{policy.POLICY_FILE} has changed: {changes}"
+            self._listen(Event(event="policy", task="", message=message))
+        announced = _list_network_warnings(self.test_env.sandbox)
+        config = self.build_config(loaded_policy, effective_policy, target_commit)
+        for warning in _list_network_warnings(self.test_env.sandbox):
+            if warning not in announced:
+                self._listen(Event(event="warning", task="", message=warning))
+        return config
+
+    def build_config(
+        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
+    ) -> WorkerConfig:
+        """Build the configuration that the worker uses from now on, and save its test settings."""
+        arguments = self._arguments
+        requested = replace(
+            arguments.settings, tests=effective_policy.tests, setup=effective_policy.setup
+        )
+        config = self._resolve_tests(requested, target_commit)
+        sandbox = self.test_env.sandbox
+        access = replace(
+            sandbox.policy,
+            ports=config.ports,
+            allowed_hosts=effective_policy.network,
+            services=policy.load_services(self._repository, effective_policy, target_commit),
+        )
+        test_env = replace(self.test_env, sandbox=sandbox.with_policy(access))
+        require_enforceable_allow_list(test_env.sandbox)
+        require_usable_services(test_env.sandbox)
+        saved_settings.save_resolved_settings(self._repository, requested, config.settings)
+        tests = build_queue_tests(
+            self._space,
+            test_env,
+            config.settings,
+            arguments.directory,
+            lambda message: self._listen(Event(event="set_up", task="", message=message)),
+        )
+        options = WorkerOptions(
+            agents=tuple(
+                self._anchor_paths(agent, target_commit) for agent in effective_policy.agents
+            ),
+            onto=arguments.settings.onto,
+            tests=tests.branch_commands,
+            jobs=arguments.jobs or len(effective_policy.agents),
+            race=arguments.race,
+            joins=arguments.joins,
+            labels=arguments.labels,
+            until_ms=arguments.until_ms,
+            max_tasks=arguments.max_tasks,
+            land=arguments.land,
+            budget_microusd=_to_microusd(effective_policy.budget.night),
+            task_microusd=_to_microusd(effective_policy.budget.task),
+            since_ms=_get_last_noon_ms(self._now_ms()),
+        )
+        reviews = ReviewPolicy(
+            reviewer=arguments.reviewer and self._anchor_paths(arguments.reviewer, target_commit),
+            pool=options.agents if arguments.agents_review else (),
+            explain_operator_review=effective_policy.explain_required_review,
+        )
+        attempts = self._build_attempt_context(options.jobs, tests, reviews, config)
+        self.test_env = test_env
+        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
+        return WorkerConfig(options=options, attempts=attempts, tests=tests)
+
+    def _anchor_paths(self, agent: str, target_commit: str) -> str:
+        return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)
+
+    def _build_attempt_context(
+        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy, config: TestConfig
+    ) -> AttemptContext:
+        arguments = self._arguments
+        return AttemptContext(
+            space=self._space,
+            by=self.by,
+            logins=self.logins,
+            open_brokers=self._open_brokers,
+            merge_cache=MergeCache(self._repository),
+            options=RaceOptions(
+                directory=arguments.directory,
+                jobs=jobs,
+                timeout_s=config.agent_timeout_s,
+                silence_s=arguments.silence_s,
+                session=arguments.session,
+            ),
+            delivery=DeliveryContext(
+                space=self._space,
+                by=self.by,
+                tests=tests,
+                reviews=reviews,
+                listen=self._listen,
+                session=arguments.session,
+            ),
+            listen=self._listen,
+        )
+
+
+def _list_network_warnings(sandbox: Sandbox) -> list[str]:
+    return list(
+        filter(None, [describe_partial_enforcement(sandbox), *list_service_warnings(sandbox)])
+    )
+
+
+def _to_microusd(dollars: float | None) -> int | None:
+    return None if dollars is None else int(dollars * 1_000_000)
+
+
+def _get_last_noon_ms(now_ms: int) -> int:
+    """Return the most recent local noon, at which the daily budget period starts."""
+    return find_last_time(time(12), now_ms)

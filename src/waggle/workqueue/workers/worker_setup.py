@@ -1,0 +1,141 @@
+"""A worker's options, dependencies, name and final summary."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Protocol
+
+from msgspec import Struct
+
+from waggle.agents.events import EventName
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.space import LocalSpace
+from waggle.utils.sqlite import hold_lock
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.task_runner import AttemptContext
+
+WORKERS_MAX = 64
+"""How many workers may run in one clone."""
+
+
+class WorkerOptions(Struct, frozen=True, kw_only=True):
+    """The options of a worker."""
+
+    agents: tuple[str, ...]
+    onto: str = ""
+    tests: tuple[str, ...] = ()
+    jobs: int = 1
+    """The number of agents that run concurrently."""
+    race: int = 1
+    """The number of agents that attempt each task. One of their candidates is chosen."""
+    joins: bool = True
+    """Whether an idle agent joins a task that another agent is working on."""
+    labels: tuple[str, ...] = ()
+    until_ms: int | None = None
+    """The end time, or None to stop when nothing is left to do."""
+    max_tasks: int | None = None
+    """How many tasks the worker takes before it exits."""
+    land: bool = False
+    """Whether the target moves whenever the branch passes."""
+    budget_microusd: int | None = None
+    """The spending limit across all devices, based on the costs that clients report."""
+    task_microusd: int | None = None
+    """The spending limit for all attempts at one task."""
+    since_ms: int = 0
+    """The start of the budget period."""
+
+
+class WorkerConfig(Struct, frozen=True, kw_only=True):
+    """A worker's configuration, valid until the target's policy changes."""
+
+    options: WorkerOptions
+    attempts: AttemptContext
+    tests: QueueTests
+
+
+class Companion(Protocol):
+    """Work that runs beside the agents and may add to the log, such as a forge's reconciler."""
+
+    interval_s: float
+    """The time between two rounds, unless the queue changes earlier."""
+
+    def run_round(self, options: WorkerOptions) -> None:
+        """Do one round. It runs in a thread, never twice at once, and keeps its own errors."""
+
+    def report_round(self) -> None:
+        """Report those errors. A round that the worker's stop cut short is not reported."""
+
+
+class WorkerContext(Struct, frozen=True, kw_only=True):
+    """A worker's external dependencies."""
+
+    repository: Repository
+    environ: Mapping[str, str]
+    open_space: Callable[[], LocalSpace]
+    sync: Callable[[], float]
+    """Syncs the logs and returns the number of seconds to wait before the next sync."""
+    send: Callable[[], bool]
+    """Pushes this device's log without fetching, and returns whether every remote has it."""
+    sign_off: Callable[[], bool]
+    """Like `send`, but as the worker's last act, which retires an invited device."""
+    reload_config: Callable[[str], Awaitable[WorkerConfig | None]]
+    """Returns the configuration for a new target commit, or None if the policy is unchanged.
+
+    Raises an error if that policy does not allow any work.
+    """
+    now_ms: Callable[[], int]
+    random_below: Callable[[int], int]
+    """Returns a random integer below its argument, which spreads workers across agents."""
+    notify: Callable[[EventName, str, str], None]
+    """Receives progress reports: the event name, a message and the task."""
+    reserve: Callable[[str], bool] = lambda _task: True
+    """Reserves a task in the ledger, if there is one. Returns False if another device has it."""
+    unreserve: Callable[[str], None] = lambda _task: None
+    """Releases that reservation."""
+    companion: Companion | None = None
+    observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
+    """Receives each snapshot with the number of running attempts. An error stops the worker."""
+
+
+class WorkerSummary(Struct, frozen=True, kw_only=True):
+    """The final snapshot of a worker, and what it started and landed."""
+
+    snapshot: Snapshot
+    started: int
+    landed: tuple[str, ...]
+    not_landed: str | None = None
+    """Why the branch's final tip could not land."""
+    not_started: str | None = None
+    """Why it started none of the ready tasks, and what to do about that."""
+    is_pushed: bool = True
+    """False if it ran agents and could not push its log."""
+
+
+@contextlib.contextmanager
+def acquire_worker_name(store_dir: str) -> Iterator[str]:
+    """Lock and yield the lowest free worker name.
+
+    A new worker reuses the name of a killed one, so it can take over that worker's claims
+    immediately instead of waiting for them to expire.
+    """
+    for number in range(1, WORKERS_MAX + 1):
+        with contextlib.ExitStack() as stack:
+            try:
+                stack.enter_context(
+                    hold_lock(store_dir, f"{WORKER_NAME_PREFIX}{number}", wait_ms=0)
+                )
+            except WaggleError as error:
+                if error.code != "busy":
+                    raise
+                continue
+            yield f"{WORKER_NAME_PREFIX}{number}"
+            return
+    raise WaggleError(
+        "busy",
+        f"{WORKERS_MAX} workers are already running in this clone",
+        "No worker was started. Wait for one of them to finish.",
+    )

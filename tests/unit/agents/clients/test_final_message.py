@@ -1,0 +1,135 @@
+"""Questions and commit messages are found in an agent's final message, and nothing else is."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+
+from waggle.agents.clients.final_message import (
+    contains_question,
+    drop_echoed_lines,
+    find_commit_message,
+    find_marked_question,
+)
+from waggle.agents.clients.transcript_parser import TranscriptReader
+from waggle.agents.runs.instructions import build_instructions
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Should prices be in EUR or USD? I need to know before I change anything.",
+        "I looked around.\n\nWhich do you want?\n\n1. EUR\n2. USD",
+        "EUR or USD?",
+        "**Should `rate` = 3 stay?**",
+        "which currency? the spec is silent",
+        "Do you want EUR, USD or something else?",
+        "Is it https://example.org/api?v=2 or the old one? Anything else?",
+        "Is the server at https://example.org/api?",
+        "Please tell me the currency.",
+        "I found two designs. Would you like me to use the first?",
+        "En euros ou en dollars ?",
+        "\u7528\u6b27\u5143\u5417\uff1f",
+    ],
+)
+def test_question_is_recognized(message: str) -> None:
+    assert contains_question(message)
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "",
+        "Nothing to do. Anything else?",
+        "It already works. Is there anything else you would like me to do?",
+        "Hello! How can I help you today?",
+        "Done. Does that help? Let me know if you have any questions.",
+        "See https://example.org/search?q=1 and https://example.org/a?",
+        "The pattern is `colou?r?`",
+        "```\nShould this be here?\n```",
+        "x = ready ? one : two",
+        "SELECT * FROM t WHERE id = ?",
+        "?? notes.txt",
+        "user?.name is fine",
+        "val name: String?",
+        "NameError: name 'x' is not defined. Did you mean: 'y'?",
+        "> Why is it slow?\nIt is not.",
+    ],
+)
+def test_courtesy_code_and_urls_are_not_questions(message: str) -> None:
+    assert not contains_question(message)
+
+
+def test_an_offer_after_finished_work_is_a_courtesy() -> None:
+    assert not contains_question("It is done. Want me to update the docs?", has_work=True)
+    assert contains_question("It is half done. EUR or USD?", has_work=True)
+
+
+@pytest.mark.parametrize(
+    ("message", "question"),
+    [
+        ("I read it.\nQUESTION: Which?\n\n- a\n- b", "Which?\n\n- a\n- b"),
+        ("**QUESTION:**\nWhich?", "Which?"),
+        ("The QUESTION: is settled", ""),
+        ("```\nQUESTION: in a fixture\n```", ""),
+        ("QUESTION: none\nCOMMIT MESSAGE: Fix it", ""),
+        ("QUESTION:", ""),
+    ],
+)
+def test_marked_question_extends_to_the_end(message: str, question: str) -> None:
+    assert find_marked_question(message) == question
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Done.\n\nCOMMIT MESSAGE:\nFix add\n\nIt subtracted.",
+        "COMMIT MESSAGE: Fix add\n\nIt subtracted.\n\nAnything else?",
+        "**COMMIT MESSAGE:**\n\n```text\nFix add\n\nIt subtracted.\n```\nAll tests pass.",
+        "```\nCOMMIT MESSAGE:\nFix add\n\nIt subtracted.\n```\nAll tests pass.",
+        "COMMIT MESSAGE: `Fix add`\n\nIt subtracted.\nQUESTION: And sub?",
+    ],
+)
+def test_a_commit_message_is_found_in_each_usual_form(message: str) -> None:
+    assert find_commit_message(message) == "Fix add\n\nIt subtracted."
+
+
+def test_echoed_prompt_or_instructions_are_ignored() -> None:
+    prompt = "Why is it slow?\nQUESTION: 17 of the survey"
+    assert drop_echoed_lines(f"{prompt}\nok", prompt) == "ok"
+    instructions = build_instructions("claude", ["make test"], "Use Conventional Commits.")
+    assert "`make test`" in instructions
+    assert "Conventional" in instructions
+    assert not find_marked_question(instructions)
+    assert not find_commit_message(instructions)
+    assert build_instructions("acp:my-agent", [])
+    assert build_instructions("sh agent.sh", ["make test"]) == ""
+
+
+def _build_gemini_message(text: str) -> str:
+    return json.dumps({"type": "message", "role": "assistant", "content": text})
+
+
+@pytest.mark.parametrize(
+    ("output_format", "lines"),
+    [
+        (None, ["\x1b[1mone\x1b[0m", "", "two"]),
+        ("aider", ["old", "Tokens: 1k sent, 2 received.", "one\n\ntwo", "Tokens: 2k sent", "Ok"]),
+        ("acp", ['{"type":"says","text":"old"}', '{"type":"says","text":"one\\n\\ntwo"}', "aside"]),
+        (
+            "gemini",
+            [
+                _build_gemini_message("old"),
+                '{"type":"tool_use","tool_name":"glob"}',
+                *map(_build_gemini_message, ("on", "e\n\ntwo")),
+            ],
+        ),
+    ],
+)
+def test_the_final_message_keeps_its_lines(output_format: str | None, lines: list[str]) -> None:
+    reader = TranscriptReader(output_format, lambda: datetime.fromtimestamp(0, UTC))
+    reader.feed("\n".join(lines).encode())
+    reader.finish(0)
+    assert reader.final_message.text == "one\n\ntwo"

@@ -1,0 +1,171 @@
+"""`.waggle.toml` is read from a commit, errors give their line, and options only tighten it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from tests.conftest import World
+
+from waggle.errors import WaggleError
+from waggle.workqueue.settings.policy import (
+    POLICY_BYTES_MAX,
+    POLICY_FILE,
+    Budget,
+    LoadedPolicy,
+    WorkPolicy,
+    read_policy,
+    tighten_policy,
+)
+
+FULL_POLICY = """# what is asked of the night
+tests = [
+  "pytest -q",
+  "ruff check .",
+]
+setup = "pip install -e ."
+review = ["deploy/**"]
+agents = ["claude", "codex:gpt-5"]
+
+[budget]
+night = 20
+"""
+POLICY = WorkPolicy(
+    tests=("pytest -q", "ruff check ."),
+    setup="pip install -e .",
+    review=("deploy/**",),
+    agents=("claude", "codex:gpt-5"),
+    budget=Budget(night=20),
+)
+
+
+def load_committed_policy(world: World, text: str | bytes | None) -> LoadedPolicy:
+    """Read the policy from a commit with this file, while the working tree has another."""
+    repository = world.create_repository()
+    path = Path(repository.work_tree or "", POLICY_FILE)
+    if text is not None:
+        path.write_bytes(text.encode() if isinstance(text, str) else text)
+    world.git(repository, "add", ".")
+    world.git(repository, "commit", "-qm", "a", "--allow-empty")
+    path.write_text("tests = []\n")
+    return read_policy(repository, world.git(repository, "rev-parse", "HEAD"))
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ('\nnetwork = ["a.test", "a b"]\n', "line 2: network: 'a b' is not a valid host"),
+        ('network = [\n"a.test", # not "*"\n"*",\n"b.test"\n]', "line 3: network: '\\*'"),
+        ('network = [\n"a.test",\n"a/b"]', "line 3: network: 'a/b'"),
+        ('setup = "x"\nnetwork = "a.test"\n', "line 2: .*network"),
+        ("[budget]\nnight = 1\nnetwork = []\n", "line 3: network must come before"),
+    ],
+)
+def test_an_invalid_allow_list_names_the_line(world: World, text: str, problem: str) -> None:
+    with pytest.raises(WaggleError, match=f"{POLICY_FILE}, {problem}"):
+        load_committed_policy(world, text)
+
+
+def test_the_network_option_turns_the_allow_list_on_or_adds_to_it() -> None:
+    assert tighten_policy(WorkPolicy()).network is None
+    assert tighten_policy(WorkPolicy(network=())).network == ()
+    assert tighten_policy(WorkPolicy(), network=["a.test"]).network == ("a.test",)
+    assert tighten_policy(WorkPolicy(network=("a",)), network=["b"]).network == ("a", "b")
+
+
+def test_policy_is_read_only_from_the_commit(world: World) -> None:
+    assert load_committed_policy(world, FULL_POLICY) == LoadedPolicy(policy=POLICY)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_policy_is_read_in_common_editor_encodings(world: World, encoding: str) -> None:
+    saved = FULL_POLICY.replace("\n", "\r\n").encode(encoding)
+    assert load_committed_policy(world, saved) == LoadedPolicy(policy=POLICY)
+
+
+def test_known_acp_agents_may_be_listed(world: World) -> None:
+    assert load_committed_policy(world, 'agents = ["acp:qwen --acp"]\n').policy.agents == (
+        "acp:qwen --acp",
+    )
+
+
+def test_missing_file_gives_an_empty_policy(world: World) -> None:
+    assert load_committed_policy(world, None) == LoadedPolicy(policy=WorkPolicy())
+    with pytest.raises(WaggleError):  # otherwise a missing commit would drop every requirement
+        read_policy(world.create_repository("two"), "ab" * 20)
+
+
+def test_unknown_settings_produce_warnings(world: World) -> None:
+    found = load_committed_policy(world, f"{FULL_POLICY}week = 50\n[colour]\nred = 1\n")
+    assert found.policy == POLICY
+    assert [item.partition(":")[0] for item in found.warnings] == [
+        f"{POLICY_FILE}, line 12", f"{POLICY_FILE}, line 13",
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "expected"),
+    [
+        ('setup = "x"\nports = [5432, 70000]\n', 2, "ports[1]: expected"),
+        ('\ntest_timeout = "30m"\n', 2, "test_timeout: expected a number"),
+        ("\nagent_timeout = 0\n", 2, "agent_timeout: expected"),
+        ("\ntest_timeout = nan\n", 2, "test_timeout: expected"),
+        ('\nknown_failures = "test_a"\n', 2, "known_failures: expected a list"),
+        ("\nplaceholder_tests = 1\n", 2, "placeholder_tests: expected"),
+        ('[budget]\nnight = 1\nslow_tests = ["a"]\n', 3, "slow_tests must come before any"),
+        ('setup = "x"\ntests = "pytest"\n', 2, "tests: expected a list, got a string"),
+        ('\n# a\ntests = [\n  "a",\n  3,\n]\nreview = []\n', 3, "tests[1]: expected a string"),
+        ('review = ["a"]\nreview = ["b"]\n', 2, "overwrite"),
+        ('review = [""]', 1, "review[0]"),
+        ('review = ["a", "/"]', 1, "empty glob"),
+        ('agents = ["claude", "sh -c evil"]', 1, "'sh -c evil' is not a known client"),
+        ('agents = ["acp:gemini --acp -x"]', 1, "'acp:gemini --acp -x' is not a known client"),
+        ("budget = 3", 1, "budget: expected a table"),
+        ("[budget]\nnight = 1\ntask = -1\n", 3, "budget.task: expected"),
+        ("[budget]\n\nnight = inf\n", 3, "budget.night: inf is not a valid amount"),
+        (b"# caf\xe9", 0, "line 1 is not valid UTF-8"),
+        (f"# {'x' * POLICY_BYTES_MAX}\n", 0, "larger"),
+        (f"x = {'[' * 5000}", 0, ""),
+    ],
+)
+def test_error_reports_its_line(world: World, text: str | bytes, line: int, expected: str) -> None:
+    with pytest.raises(WaggleError) as caught:
+        load_committed_policy(world, text)
+    assert caught.value.code == "invalid"
+    assert expected in caught.value.message
+    assert f"line {line or ''}" in caught.value.message or not line
+    assert "\n" not in caught.value.message
+
+
+def test_listed_paths_and_the_policy_file_need_review() -> None:
+    assert not POLICY.explain_required_review(["src/a.py", "docs/deploy"])
+    assert (
+        POLICY.explain_required_review(["src/a.py", "deploy/eu/x.yml"])
+        == "it changes deploy/eu/x.yml"
+    )
+    assert WorkPolicy().explain_required_review([POLICY_FILE]) == f"it changes {POLICY_FILE}"
+
+
+def test_options_tighten_and_never_loosen() -> None:
+    assert tighten_policy(POLICY) == POLICY
+    found = tighten_policy(
+        POLICY,
+        tests=["mypy", "pytest -q"],
+        setup="make",
+        review=["*.sql"],
+        agents=["claude:opus"],
+        daily_budget=50,
+        task_budget=2,
+    )
+    assert found == WorkPolicy(
+        tests=("pytest -q", "ruff check .", "mypy"),
+        setup="pip install -e . && make",
+        review=("deploy/**", "*.sql"),
+        agents=("claude:opus",),
+        budget=Budget(night=20, task=2),
+    )
+    assert tighten_policy(POLICY, agents=["codex:gpt-5", "mine=claude --model x"]).agents
+    for agent in ("codex", "codex:gpt-4", "gemini", "python agent.py"):
+        with pytest.raises(WaggleError, match="allows only"):
+            tighten_policy(POLICY, agents=[agent])
+    assert tighten_policy(WorkPolicy(), agents=["python agent.py"]).agents == ("python agent.py",)

@@ -1,0 +1,59 @@
+"""A stopped worker hands over its tasks even if one of its calls never returns."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+
+import pytest
+
+from waggle.errors import WaggleError
+from waggle.workqueue.workers.shutdown import Shutdown
+
+
+class StuckWorker:
+    """A worker that is stopped during a call that cannot be interrupted, like a forge request."""
+
+    def __init__(self) -> None:
+        self.steps: list[str] = []
+        self.response = threading.Event()
+
+    async def run(self, supervisor: asyncio.Task[None]) -> None:
+        loop = asyncio.get_running_loop()
+
+        def request() -> None:
+            loop.call_soon_threadsafe(supervisor.cancel)
+            self.response.wait()
+
+        await asyncio.to_thread(request)
+
+    def release_own_claims(self) -> None:
+        self.steps.append("release")
+
+    def release_reservations(self) -> None:
+        pass
+
+    def push_all_checkpoints(self) -> str | None:
+        self.steps.append("checkpoints")
+        return "too large"
+
+    def send_log(self) -> bool:
+        self.steps.append("log")
+        return True
+
+
+def test_call_that_never_returns_is_abandoned_and_checkpoints_precede_the_log() -> None:
+    worker = StuckWorker()
+
+    async def supervise() -> None:
+        supervisor = asyncio.current_task()
+        assert supervisor is not None
+        shutdown = Shutdown(worker.send_log, worker.steps.append, has_remote=True)
+        await shutdown.supervise(worker, worker.run(supervisor))
+
+    try:
+        with pytest.raises(WaggleError, match=r"checkpoints were not pushed \(too large\)"):
+            asyncio.run(supervise())
+    finally:
+        worker.response.set()
+    assert worker.steps == ["release", "checkpoints", "log"]
