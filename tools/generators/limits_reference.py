@@ -100,7 +100,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",
             "A script that a hook runs": "agents.client_config.discovery:SCRIPT_BYTES_MAX",
             "A tool's settings, such as `.npmrc`": "sandbox.host_settings:SETTINGS_BYTES_MAX",
-            "A session file that has a run's usage": "agents.clients.session_files:_USAGE_FILE_BYTES_MAX",
+            "A session file that has a run's usage": (
+                "agents.clients.session_files:_USAGE_FILE_BYTES_MAX"
+            ),
         },
     ),
     "Network allow-list": (
@@ -159,7 +161,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Values in the arguments of an MCP tool": "mcp.dispatch:VALUES_MAX",
             "A line from a client": "agents.clients.transcript_parser:LINE_BYTES_MAX",
             "A line from an ACP agent": "agents.acp_client.protocol:LINE_BYTES_MAX",
-            "Arrays and objects in either line": "agents.clients.transcript_parser:LINE_CONTAINERS_MAX",
+            "Arrays and objects in either line": (
+                "agents.clients.transcript_parser:LINE_CONTAINERS_MAX"
+            ),
             "A command from a sandboxed agent": "broker.client:REQUEST_BYTES_MAX",
             "A form in the web UI": "web.app:FORM_BYTES_MAX",
             "A message between sync daemons": "sync.wire:MESSAGE_BYTES_MAX",

@@ -428,7 +428,7 @@ _decode_strings = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
 class LandableCandidate(Struct, frozen=True):
-    """A candidate that can be merged into the integration branch (see workqueue/integration/branch.py)."""
+    """A candidate that can be merged into the integration branch."""
 
     number: int
     author_number: int
