@@ -33,7 +33,7 @@ from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.drivers.gitlab import GitLabDriver
 from waggle.forge.http import RECALL_AGE_S_MAX, SETTLE_MS, HttpClient, HttpOptions
-from waggle.forge.http_transport import Response, Transport
+from waggle.forge.http_transport import HttpTransport, Response
 from waggle.forge.model import FORGE_NAMES, ForgeKind, PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.tokens import Token
@@ -88,7 +88,7 @@ class Meter:
 
     def poll(self, *, is_idle: bool = False) -> Count:
         """Run one round with a new driver, and count its requests."""
-        count, exchange = Count(), Transport.exchange
+        count, exchange = Count(), HttpTransport.exchange
 
         def count_exchange(*args: Any, **options: Any) -> Response:  # noqa: ANN401 - passed on
             response = exchange(*args, **options)
@@ -104,7 +104,7 @@ class Meter:
         )
         client = HttpClient(self.forge.location, Token(self.forge.get_token()), options)
         driver: Any = DRIVERS[self.forge.location.kind](client)
-        with closing(driver), mock.patch.object(Transport, "exchange", count_exchange):
+        with closing(driver), mock.patch.object(HttpTransport, "exchange", count_exchange):
             report = self.device.reconcile(driver)
         assert (report.failed, report.planned) == ((), ()), report
         assert not (is_idle and report.done), report

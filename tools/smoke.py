@@ -24,7 +24,7 @@ from urllib.request import ProxyHandler, build_opener
 import httpx
 
 import waggle
-from waggle.forge.http_transport import Transport
+from waggle.forge.http_transport import HttpTransport
 from waggle.sandbox.network import hosts
 from waggle.sandbox.network.connector import Connector
 from waggle.sandbox.network.server import ProxyServer
@@ -167,7 +167,7 @@ def check_web(task: str) -> None:
                 require_text(expected, response.read().decode())
         with opener.open(f"{url}live", timeout=TIMEOUT_S) as response:
             require_text("event-stream", response.headers["content-type"])
-        with closing(Transport({}, lambda: 0)) as transport:
+        with closing(HttpTransport({}, lambda: 0)) as transport:
             require_text("<html", transport.exchange("GET", httpx.URL(url), {}).body.decode())
 
 

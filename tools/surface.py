@@ -36,6 +36,12 @@ from waggle.sync.zenoh import LiveSettings
 from waggle.utils.model import Model
 
 FILE = Path(__file__).parent.parent / "tests" / "surface.txt"
+_RELEASED_NAMES = {
+    getattr(shapes, name).__name__: name
+    for name in shapes.__all__
+    if getattr(shapes, name).__name__ != name
+} | {"BallotCandidate": "Standing"}  # reached through `waggle.Outcome`
+"""The name under which each renamed type was released. Fields are recorded under that name."""
 
 
 def collect_surface() -> set[str]:
@@ -149,7 +155,8 @@ def _describe_public_names() -> Iterator[str]:
             yield from _describe_signature(f"waggle.{name}", inspect.signature(value))
     for name in shapes.__all__:
         yield f"shapes.{name}"
-        yield from _describe_fields(f"shapes.{name}", getattr(shapes, name))
+        if name not in _RELEASED_NAMES:
+            yield from _describe_fields(f"shapes.{name}", getattr(shapes, name))
 
 
 def _describe_methods() -> Iterator[str]:
@@ -195,6 +202,7 @@ def _describe_fields(subject: str, struct: type) -> Iterator[str]:
     hints = typing.get_type_hints(struct)
     for name in struct.__struct_fields__:
         type_text = re.sub(r"\b(?:[A-Za-z_]\w*\.)+(?=[A-Za-z_])", "", _format_type(hints[name]))
+        type_text = re.sub(r"\w+", lambda word: _RELEASED_NAMES.get(word[0], word[0]), type_text)
         for literal in re.findall(r"Literal\[(.*?)\]", type_text):
             yield from (f"{subject}.{name} choice {choice}" for choice in literal.split(", "))
         kind = re.sub(r"Literal\[.*?\]", "str", type_text)

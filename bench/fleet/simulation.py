@@ -15,7 +15,7 @@ from itertools import islice
 from pathlib import Path
 from random import Random
 
-from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import ClaimHolder, QueuedTask, QueueState
@@ -150,7 +150,7 @@ class Worker:
     def __init__(self, fleet: Simulation, writer: str) -> None:
         self.fleet, self.writer = fleet, writer
         self.unsent: list[Callable[[], None]] = []
-        self.failure: Trouble | None = None
+        self.failure: RemoteProblem | None = None
         self.has_fetched = self.has_pushed = False
         self.ready: list[str] = []
         """The startable tasks as of its last successful fetch."""

@@ -1,6 +1,7 @@
 """Written by `make generate` from the commands and entry kinds; do not edit.
 
-Exports the types that API methods return and that `Space.follow` yields.
+Exports the types that API methods return and that `Space.follow` yields. A type that was renamed
+also has its released name, here and in its own module, where pickles look for it.
 
     from waggle import shapes
 
@@ -18,7 +19,7 @@ from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis
 from waggle.commands.device.checks.protection import Protection, RejectedBackend
-from waggle.commands.device.doctor import Examined
+from waggle.commands.device.doctor import DoctorReport, Examined
 from waggle.commands.device.init import Initialised
 from waggle.commands.device.services import DeclaredService, ServiceList
 from waggle.commands.device.skip_refused import Skipped
@@ -26,9 +27,11 @@ from waggle.commands.device.sync import SpaceSynced, Synced
 from waggle.commands.effects.effects import (
     Approved,
     AskedFor,
+    EffectRequested,
     EffectRow,
     Effects,
     LedgerAt,
+    LedgerLocation,
     RequestRow,
     Resolved,
 )
@@ -49,7 +52,13 @@ from waggle.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
 from waggle.commands.forge_links import ForgeLinks, LinkedIssue, LinkedPullRequest, LinkedTask
 from waggle.commands.landing.combine import Combined
 from waggle.commands.landing.land import Landed
-from waggle.commands.landing.output import BranchShape, NotFitting, TaskStanding
+from waggle.commands.landing.output import (
+    BranchShape,
+    ExcludedCandidate,
+    NotFitting,
+    QueuedTaskState,
+    TaskStanding,
+)
 from waggle.commands.log.log import (
     Digest,
     EntryList,
@@ -58,25 +67,41 @@ from waggle.commands.log.log import (
     HeldShape,
     LetGo,
     Rebuilt,
+    ReleasedEntry,
     SealResult,
     Verified,
 )
 from waggle.commands.log.stats import FailureRate, Stats
 from waggle.commands.members.archive import Archived
-from waggle.commands.members.heartbeat import Beaten, Joined, Left
+from waggle.commands.members.heartbeat import Beaten, HeartbeatRecorded, Joined, Left
 from waggle.commands.members.output import AgentShape
 from waggle.commands.members.pools import Invited, Revoked
 from waggle.commands.members.retirement import Retired
-from waggle.commands.members.trust import Decreed, DecreeShape, MemberList, MemberShape, PoolShape
+from waggle.commands.members.trust import (
+    Decreed,
+    DecreeShape,
+    MemberList,
+    MemberShape,
+    PoolShape,
+    TrustDecisionRecorded,
+    TrustDecisionShape,
+)
 from waggle.commands.proposed_tests import ProposedServices, ProposedTests
-from waggle.commands.race.clean import Cleaned, LeftShape
+from waggle.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.commands.race.output import RunShape
 from waggle.commands.race.stop import StoppedRace
 from waggle.commands.race.transcript import Transcript
 from waggle.commands.results.apply import AppliedShape, Difference
 from waggle.commands.results.approve import Approvals, Decision, Rejected
 from waggle.commands.results.check import Checked, CheckShape
-from waggle.commands.results.choose import CheckpointShape, MadeRemark, Ruled, Shown, ShownRun
+from waggle.commands.results.choose import (
+    CheckpointShape,
+    MadeRemark,
+    ReviewCommentShape,
+    Ruled,
+    Shown,
+    ShownRun,
+)
 from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, PlaceShape
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked, QuestionShape, SideShape
@@ -84,36 +109,51 @@ from waggle.commands.results.review_diff import ReviewDiff
 from waggle.commands.results.try_candidates import Tried
 from waggle.commands.results.vote import Voted
 from waggle.commands.shared_files.share import (
+    ConcurrentLine,
     FileNews,
     FileRow,
     LineAtOnce,
     RestoredFile,
     SaveList,
     SaveRow,
+    SharedFileNotice,
     SharedItems,
     SharedList,
 )
 from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
 from waggle.commands.status.token_budget import Section
-from waggle.commands.taskfile.import_tasks import Imported, NotRead
+from waggle.commands.taskfile.import_tasks import Imported, NotRead, UnimportedPart
 from waggle.commands.taskfile.render import PageShape, Rendered
 from waggle.commands.tasks.claims import Released, Taken
 from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
 from waggle.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
-from waggle.commands.tasks.output import ConflictShape, Lost, TaskRow, TaskShape, WriteShape
+from waggle.commands.tasks.output import (
+    ConflictShape,
+    Lost,
+    LostClaim,
+    TaskRow,
+    TaskShape,
+    WriteShape,
+)
 from waggle.commands.worker.answer import Answered, ResumedRun
-from waggle.commands.worker.cost import CostOf, Costs
+from waggle.commands.worker.cost import CostOf, CostRow, Costs
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned, ProposedShape
-from waggle.commands.worker.remark import SentBack
-from waggle.commands.worker.summary import Morning, Resting, WaitingTask
-from waggle.commands.worker.work import Worked
-from waggle.git.remote_errors import Trouble
+from waggle.commands.worker.remark import RevisionResult, SentBack
+from waggle.commands.worker.summary import (
+    ClientBackoff,
+    Morning,
+    QueueSummary,
+    Resting,
+    WaitingTask,
+)
+from waggle.commands.worker.work import QueueRunResult, Worked
+from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding
 from waggle.onboarding.installer import Change
-from waggle.ranking.candidates import Brought, Candidate
+from waggle.ranking.candidates import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
@@ -142,21 +182,22 @@ from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
-from waggle.state.task_lists import Counts, Needed
-from waggle.store.unpushed import Waiting
+from waggle.state.task_lists import Counts, Needed, TaskDependency
+from waggle.store.unpushed import Waiting, WithheldCandidates
 from waggle.sync.archiving import RemoteArchived
-from waggle.sync.git_sync import Exchanged, First, Report
-from waggle.sync.heartbeats import Carried
+from waggle.sync.git_sync import Exchanged, First, FirstPush, Report
+from waggle.sync.heartbeats import Carried, HeartbeatsExchanged
 from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part
 from waggle.taskfile.writer import PlannedChange
-from waggle.testrunner.cross_tests import BroughtTest
-from waggle.view.trust import Admit, Distrust, Hear, Trust
-from waggle.web.serve import PageClosed
-from waggle.worktree.diff import Obeyed
+from waggle.testrunner.cross_tests import BroughtTest, DistinguishingTest
+from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
+from waggle.web.serve import PageClosed, WebUiStopped
+from waggle.worktree.diff import Obeyed, SensitiveFile
 
 __all__ = [
     "Admit",
+    "AdoptOperator",
     "AgentShape",
     "Answer",
     "Answered",
@@ -167,6 +208,7 @@ __all__ = [
     "AskEnd",
     "Asked",
     "AskedFor",
+    "AttachedCommits",
     "Audit",
     "BadLine",
     "Beaten",
@@ -188,10 +230,13 @@ __all__ = [
     "Choice",
     "ClaimShape",
     "Cleaned",
+    "ClientBackoff",
     "Combined",
+    "ConcurrentLine",
     "ConflictShape",
     "Cost",
     "CostOf",
+    "CostRow",
     "Costs",
     "Counts",
     "Decision",
@@ -203,11 +248,14 @@ __all__ = [
     "Diagnosis",
     "Difference",
     "Digest",
+    "DistinguishingTest",
     "Distrust",
+    "DoctorReport",
     "Durable",
     "EffectApproval",
     "EffectEnd",
     "EffectRequest",
+    "EffectRequested",
     "EffectRow",
     "Effects",
     "Enroll",
@@ -215,6 +263,7 @@ __all__ = [
     "EntryShape",
     "Examined",
     "Exchanged",
+    "ExcludedCandidate",
     "FactAssert",
     "FactConflicts",
     "FactHistory",
@@ -236,6 +285,7 @@ __all__ = [
     "FileSave",
     "Finding",
     "First",
+    "FirstPush",
     "ForgeAccount",
     "ForgeFeedback",
     "ForgeInitialized",
@@ -249,6 +299,8 @@ __all__ = [
     "ForgeTask",
     "Fork",
     "Hear",
+    "HeartbeatRecorded",
+    "HeartbeatsExchanged",
     "HeldList",
     "HeldShape",
     "Imported",
@@ -262,6 +314,7 @@ __all__ = [
     "LatestRace",
     "Leave",
     "LedgerAt",
+    "LedgerLocation",
     "Left",
     "LeftShape",
     "LetGo",
@@ -271,6 +324,7 @@ __all__ = [
     "LinkedTask",
     "Locked",
     "Lost",
+    "LostClaim",
     "MadeRemark",
     "MemberList",
     "MemberShape",
@@ -297,14 +351,20 @@ __all__ = [
     "Protection",
     "Published",
     "QuestionShape",
+    "QueueRunResult",
+    "QueueSummary",
+    "QueuedTaskState",
+    "RaceLeftovers",
     "Rebuilt",
     "RegisterShape",
     "Rejected",
     "RejectedBackend",
     "Rejection",
     "Released",
+    "ReleasedEntry",
     "Remark",
     "RemoteArchived",
+    "RemoteProblem",
     "RemoteShape",
     "Rendered",
     "Report",
@@ -317,7 +377,9 @@ __all__ = [
     "ResultLanded",
     "ResumedRun",
     "Retired",
+    "ReviewCommentShape",
     "ReviewDiff",
+    "RevisionResult",
     "Revoke",
     "Revoked",
     "Ruled",
@@ -332,8 +394,10 @@ __all__ = [
     "SaveRow",
     "SealResult",
     "Section",
+    "SensitiveFile",
     "SentBack",
     "ServiceList",
+    "SharedFileNotice",
     "SharedItems",
     "SharedList",
     "Shown",
@@ -351,6 +415,7 @@ __all__ = [
     "TaskAdded",
     "TaskBound",
     "TaskClaim",
+    "TaskDependency",
     "TaskDetail",
     "TaskEdit",
     "TaskList",
@@ -368,6 +433,9 @@ __all__ = [
     "Tried",
     "Trouble",
     "Trust",
+    "TrustDecisionRecorded",
+    "TrustDecisionShape",
+    "UnimportedPart",
     "Value",
     "Verdict",
     "VerdictRecord",
@@ -376,6 +444,8 @@ __all__ = [
     "Voted",
     "Waiting",
     "WaitingTask",
+    "WebUiStopped",
+    "WithheldCandidates",
     "WorkPause",
     "Worked",
     "WriteShape",

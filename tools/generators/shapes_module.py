@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from itertools import groupby
 from typing import Any, get_args, get_type_hints, is_typeddict
@@ -17,7 +18,8 @@ from waggle.state.registry import FOLDS
 _HEADER = '''\
 """Written by `make generate` from the commands and entry kinds; do not edit.
 
-Exports the types that API methods return and that `Space.follow` yields.
+Exports the types that API methods return and that `Space.follow` yields. A type that was renamed
+also has its released name, here and in its own module, where pickles look for it.
 
     from waggle import shapes
 
@@ -59,7 +61,12 @@ def generate_shapes_module() -> str:
         kind for name in METHODS for kind in _iter_nested_types(load_command(name).result_type)
     }
     types |= {*_iter_nested_types(RaceResult), *_iter_entry_kinds()} - {RaceResult}
-    locations = sorted((item.__module__, item.__name__) for item in types)
+    locations = sorted(
+        (item.__module__, name)
+        for item in types
+        for name, value in vars(sys.modules[item.__module__]).items()
+        if value is item  # A renamed type keeps its released name as an alias.
+    )
     names = [name for _, name in locations]
     duplicates = {name for name in names if names.count(name) > 1}
     assert not duplicates, locations  # noqa: S101 - names must be unique

@@ -11,11 +11,17 @@ from msgspec import Struct
 from waggle.api.references import CandidateLike, TaskLike
 from waggle.commands.context import Context
 from waggle.commands.device.bug import BugReport
-from waggle.commands.device.doctor import Examined
+from waggle.commands.device.doctor import DoctorReport
 from waggle.commands.device.init import Initialised
 from waggle.commands.device.services import ServiceList
 from waggle.commands.device.sync import Synced
-from waggle.commands.effects.effects import Approved, AskedFor, Effects, LedgerAt, Resolved
+from waggle.commands.effects.effects import (
+    Approved,
+    EffectRequested,
+    Effects,
+    LedgerLocation,
+    Resolved,
+)
 from waggle.commands.facts.facts import (
     FactConflicts,
     FactHistory,
@@ -33,17 +39,17 @@ from waggle.commands.log.log import (
     Digest,
     EntryList,
     HeldList,
-    LetGo,
     Rebuilt,
+    ReleasedEntry,
     SealResult,
     Verified,
 )
 from waggle.commands.log.stats import Stats
 from waggle.commands.members.archive import Archived
-from waggle.commands.members.heartbeat import Beaten, Joined, Left
+from waggle.commands.members.heartbeat import HeartbeatRecorded, Joined, Left
 from waggle.commands.members.pools import Invited, Revoked
 from waggle.commands.members.retirement import Retired
-from waggle.commands.members.trust import Decreed, MemberList
+from waggle.commands.members.trust import MemberList, TrustDecisionRecorded
 from waggle.commands.operation import AnyOperation
 from waggle.commands.race.clean import Cleaned
 from waggle.commands.race.stop import StoppedRace
@@ -69,10 +75,10 @@ from waggle.commands.worker.answer import Answered
 from waggle.commands.worker.cost import Costs
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned
-from waggle.commands.worker.remark import SentBack
-from waggle.commands.worker.work import Worked
+from waggle.commands.worker.remark import RevisionResult
+from waggle.commands.worker.work import QueueRunResult
 from waggle.log.entry import Agent
-from waggle.web.serve import PageClosed
+from waggle.web.serve import WebUiStopped
 
 class ContextOpener(Protocol):
     def __call__(
@@ -280,7 +286,7 @@ class _Ledger:
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> LedgerAt:
+    ) -> LedgerLocation:
         """Create the project's ledger. Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose --final` need a ledger. Without a remote, it is created automatically in this repository."""
     def move(
         self,
@@ -288,14 +294,14 @@ class _Ledger:
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> LedgerAt:
+    ) -> LedgerLocation:
         """Move the ledger to another location. If another device has already moved it, this points this device at the new location."""
     def restore(
         self,
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> LedgerAt:
+    ) -> LedgerLocation:
         """Restore a deleted or rolled-back ledger. The ledger is restored from this device's copy. An effect that is done in either copy stays done. Any other effect on which the copies differ is marked as in doubt."""
 
 class _Members:
@@ -315,7 +321,7 @@ class _Members:
         operator: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Decreed:
+    ) -> TrustDecisionRecorded:
         """Trust a device and accept its log. This applies here and on every device that has you as its operator."""
     def distrust(
         self,
@@ -325,7 +331,7 @@ class _Members:
         after: int = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Decreed:
+    ) -> TrustDecisionRecorded:
         """Stop accepting a device's log. Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this."""
     def admit(
         self,
@@ -335,7 +341,7 @@ class _Members:
         reason: str,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Decreed:
+    ) -> TrustDecisionRecorded:
         """Accept a log up to a given entry. Use this for entries dated in the future, or to choose one history of a forked log."""
     def invite(
         self,
@@ -669,7 +675,7 @@ class MethodGroup:
         within: int = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> AskedFor:
+    ) -> EffectRequested:
         """Request an effect that needs secrets you lack. A device that has the secrets runs it once. `--key` identifies the request, so repeating it does not run the effect twice. This also works offline."""
     def log(
         self,
@@ -727,7 +733,7 @@ class MethodGroup:
         demo: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> PageClosed:
+    ) -> WebUiStopped:
         """Open the web UI. The web UI shows what needs your attention and lets you review, approve and land candidates."""
     def prime(
         self,
@@ -759,7 +765,7 @@ class MethodGroup:
         doing: TaskLike | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Beaten:
+    ) -> HeartbeatRecorded:
         """Send a heartbeat to renew your membership. It can include what you are working on. Heartbeats leave no history."""
     def leave(
         self,
@@ -804,7 +810,7 @@ class MethodGroup:
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> LetGo:
+    ) -> ReleasedEntry:
         """Add a quarantined entry to the log. Use this after checking that it contains no secret. Only the operator can do this. To release your claim on a task, use `waggle task release` instead."""
     def doctor(
         self,
@@ -822,7 +828,7 @@ class MethodGroup:
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Examined:
+    ) -> DoctorReport:
         """Check for problems and suggest fixes. This reports which sandbox protects you here, and runs the project's tests in it. If they fail there, it runs them again without the sandbox, in a copy of your last commit, and explains the difference. With [forge] in .waggle.toml, it also checks the token. --remote and --minutes check the remote instead."""
     def bug(
         self,
@@ -873,7 +879,7 @@ class MethodGroup:
         no_box: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Worked:
+    ) -> QueueRunResult:
         """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests."""
     def next(
         self,
@@ -966,7 +972,7 @@ class MethodGroup:
         agent: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> SentBack:
+    ) -> RevisionResult:
         """Send review comments to a candidate's agent. The agent continues from the candidate's files and, if its client supports it, from its conversation. The revision is a new candidate, and the old one is kept."""
     def share(
         self,

@@ -11,7 +11,7 @@ from waggle.commands.test_detection import LISTED_MAX, list_service_keys, read_c
 from waggle.errors import WaggleError
 from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.detect import adapt_to_setup
-from waggle.testrunner.ecosystems.applications import Command
+from waggle.testrunner.ecosystems.applications import ApplicationCommand
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.relative_paths import prepend_cd
 from waggle.testrunner.service_proposal import PORT_MIN, ServiceFinder, Table, format_tables
@@ -70,7 +70,7 @@ def _list_tables(
 ) -> Iterator[tuple[str, Table]]:
     """Yield the name and the settings of each table that `current` lacks."""
 
-    def localize(command: Command) -> str:
+    def localize(command: ApplicationCommand) -> str:
         text = context.make_command_portable(command.text, command.directory)
         return prepend_cd(command.directory, adapt_to_setup(current.setup, text))
 

@@ -35,7 +35,7 @@ class Action(Struct, frozen=True, kw_only=True):
         raise NotImplementedError
 
 
-class Failure(Model, frozen=True, kw_only=True):
+class RoundFailure(Model, frozen=True, kw_only=True):
     """Something that a round could not read or do."""
 
     subject: str
@@ -46,7 +46,7 @@ class Failure(Model, frozen=True, kw_only=True):
     next_step: str
 
     @classmethod
-    def from_error(cls, subject: str, error: WaggleError, action: str = "") -> Failure:
+    def from_error(cls, subject: str, error: WaggleError, action: str = "") -> RoundFailure:
         return cls(
             subject=subject,
             action=action,
@@ -60,7 +60,7 @@ class Plan(Struct, frozen=True, kw_only=True):
     """The actions that would bring the log and the forge into agreement, in order."""
 
     actions: tuple[Action, ...] = ()
-    failures: tuple[Failure, ...] = ()
+    failures: tuple[RoundFailure, ...] = ()
     """The items that could not be observed. Nothing is planned for them."""
     notes: tuple[str, ...] = ()
     """What waits for a person, one line each."""

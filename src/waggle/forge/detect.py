@@ -11,7 +11,7 @@ import httpx
 
 from waggle.errors import WaggleError
 from waggle.forge.http import HttpOptions
-from waggle.forge.http_transport import Response, Transport, TransportError
+from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeKind, ForgeLocation
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
@@ -140,7 +140,7 @@ def _probe_forge(
     origin: str, prefixes: list[tuple[str, ...]], kind: ForgeKind | None, options: HttpOptions
 ) -> tuple[ForgeKind, tuple[str, ...]]:
     """Return the kind and the sub-path of the first forge that answers."""
-    with closing(Transport(options.environ, options.now_ms)) as transport:
+    with closing(HttpTransport(options.environ, options.now_ms)) as transport:
         for prefix in prefixes:
             for probed, path in _iter_probes(kind):
                 url = "/".join([origin, *prefix]) + path

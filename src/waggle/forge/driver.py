@@ -6,7 +6,7 @@ from typing import Protocol
 
 from waggle.forge.model import (
     Access,
-    Check,
+    CiCheck,
     Comment,
     CommitStatus,
     ForgeLocation,
@@ -132,10 +132,10 @@ class ForgeDriver(Protocol):
 
     # --- CI --------------------------------------------------------------------------------------
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         """Return the checks of `pull.head` by name, including waggle's own statuses."""
 
-    def read_check_log(self, check: Check) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         """Return the end of a check's log, or "" if there is none or it has expired."""
 
     def can_set_status(self, pull: PullRequest) -> bool:

@@ -13,8 +13,8 @@ from itertools import accumulate
 import msgspec
 from msgspec import Struct
 
-from waggle.forge.model import Check, Review
-from waggle.forge.pull_model import STATUS_NAME, Change, ObservedPull
+from waggle.forge.model import CiCheck, Review
+from waggle.forge.pull_model import STATUS_NAME, BranchChange, ObservedPull
 from waggle.state.forge_entries import (
     COMMENTS_MAX,
     CiState,
@@ -47,7 +47,7 @@ class _Request(Struct, frozen=True, kw_only=True):
     log: str = ""
 
 
-def summarize_ci(checks: Sequence[Check]) -> CiState:
+def summarize_ci(checks: Sequence[CiCheck]) -> CiState:
     """Return the state of CI, which is pending until every check but waggle's own has ended."""
     states = {check.state for check in checks if check.name != STATUS_NAME}
     if "pending" in states:
@@ -55,14 +55,14 @@ def summarize_ci(checks: Sequence[Check]) -> CiState:
     return "failed" if "failure" in states else "passed" if states else "none"
 
 
-def list_failing_checks(checks: Sequence[Check]) -> list[Check]:
+def list_failing_checks(checks: Sequence[CiCheck]) -> list[CiCheck]:
     """Return the checks that failed, once CI has ended."""
     if summarize_ci(checks) != "failed":
         return []
     return [check for check in checks if check.state == "failure" and check.name != STATUS_NAME]
 
 
-def build_ci_key(number: int, head: str, failing: Sequence[Check]) -> str:
+def build_ci_key(number: int, head: str, failing: Sequence[CiCheck]) -> str:
     """Return the key that identifies a CI failure."""
     names = "\0".join(sorted({check.name for check in failing})).encode(errors="replace")
     return f"ci:{number}:{head}:{hashlib.sha256(names).hexdigest()[:16]}"
@@ -181,14 +181,14 @@ def _iter_requests(observed: ObservedPull) -> Iterator[_Request]:
 
 def _assign_request(
     request: _Request, observed: ObservedPull
-) -> dict[Change, Sequence[FeedbackComment]]:
+) -> dict[BranchChange, Sequence[FeedbackComment]]:
     """Return the comments for each task. In a batch, those whose files are named get them."""
     changes = observed.head.changes
     if len(changes) == 1:
         return {changes[0]: request.comments}
     general = [comment for comment in request.comments if comment.path is None]
     text = "\n".join((request.log, *(comment.text for comment in general)))
-    assigned: dict[Change, Sequence[FeedbackComment]] = {}
+    assigned: dict[BranchChange, Sequence[FeedbackComment]] = {}
     for change in changes:
         paths = observed.paths_by_task.get(change.task, frozenset())
         on_lines = [comment for comment in request.comments if comment.path in paths]
@@ -199,7 +199,7 @@ def _assign_request(
 
 def _explain_cap(
     request: _Request,
-    change: Change,
+    change: BranchChange,
     earlier: Sequence[ForgeFeedback],
     observed: ObservedPull,
     settings: ForgeSettings,

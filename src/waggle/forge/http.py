@@ -17,7 +17,7 @@ from waggle.forge import errors, rate_limit
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.errors import ForgeError
 from waggle.forge.http_cache import HttpCache
-from waggle.forge.http_transport import Response, Transport, TransportError
+from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeLocation
 from waggle.forge.rate_limit import RateLimitState
 from waggle.forge.tokens import Token
@@ -82,7 +82,7 @@ class HttpClient:
         self._token = token
         self._options = options
         self._api_url = httpx.URL(location.api_url)
-        self._transport = Transport(options.environ, options.now_ms)
+        self._transport = HttpTransport(options.environ, options.now_ms)
         scope = f"{location.api_url}\0{token.secret}"
         self._cache = HttpCache(options.cache_dir, scope, is_read_only=options.is_dry_run)
         self._has_seen_repository = False

@@ -116,7 +116,7 @@ def create_tls_context(environ: Mapping[str, str]) -> ssl.SSLContext:
     return context
 
 
-class Transport:
+class HttpTransport:
     """Sends requests without following redirects or retrying."""
 
     def __init__(self, environ: Mapping[str, str], now_ms: Callable[[], int]) -> None:

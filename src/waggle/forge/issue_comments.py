@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from waggle.forge.actions import Action, AppendEntries, PostComment
-from waggle.forge.issue_facts import LinkedTask, Refusal, RefusalKind, WantedIssue, format_subject
+from waggle.forge.issue_facts import (
+    IssueTask,
+    RefusalKind,
+    TextRefusal,
+    WantedIssue,
+    format_subject,
+)
 from waggle.forge.issue_text import PROMPT_BYTES_MAX
 from waggle.forge.round import format_marker
 from waggle.forge.untrusted_text import format_quote
@@ -58,14 +64,14 @@ _REFUSAL_TEXTS: dict[RefusalKind, tuple[str, str]] = {
 """The reason and the remedy for each kind of refusal."""
 
 
-def describe_refusal(refusal: Refusal) -> str:
+def describe_refusal(refusal: TextRefusal) -> str:
     """Return the reason for `refusal` as a clause."""
     return _REFUSAL_TEXTS[refusal.kind][0].format(place=refusal.place)
 
 
-def plan_conversation(wanted: WantedIssue, task: LinkedTask | None, label: str) -> Iterator[Action]:
+def plan_conversation(wanted: WantedIssue, task: IssueTask | None, label: str) -> Iterator[Action]:
     """Yield the comments that the issue lacks, and the answers that its comments contain."""
-    if isinstance(wanted.text, Refusal):
+    if isinstance(wanted.text, TextRefusal):
         yield from _plan_refusal(wanted, wanted.text, task, label)
     elif wanted.text is not None:
         return  # new text answers the questions, and gives a failed task new attempts
@@ -91,7 +97,7 @@ def _plan_comment(wanted: WantedIssue, key: str, text: str, summary: str) -> Ite
 
 
 def _plan_refusal(
-    wanted: WantedIssue, refusal: Refusal, task: LinkedTask | None, label: str
+    wanted: WantedIssue, refusal: TextRefusal, task: IssueTask | None, label: str
 ) -> Iterator[Action]:
     reason = describe_refusal(refusal)
     remedy = _REFUSAL_TEXTS[refusal.kind][1].format(label=f'"{escape_markdown(label)}"')
@@ -109,7 +115,7 @@ def _plan_refusal(
 
 
 def _plan_question(
-    wanted: WantedIssue, task: LinkedTask, question: AgentQuestion
+    wanted: WantedIssue, task: IssueTask, question: AgentQuestion
 ) -> Iterator[Action]:
     key = f"question:{question.id}"
     asked_at = wanted.conversation.markers.get(format_marker(key))

@@ -17,10 +17,10 @@ TaskStatus = Literal["active", "finished", "withdrawn", "dismissed"]
 RefusalKind = Literal["unapproved", "edited", "maybe_edited", "too_long", "secret"]
 
 
-class LinkedTask(Struct, frozen=True, kw_only=True):
+class IssueTask(Struct, frozen=True, kw_only=True):
     """The task that represents an issue."""
 
-    link: forge.IssueLink
+    link: forge.TaskIssueLink
     status: TaskStatus = "active"
     depends: tuple[str, ...] = ()
     heads: Mapping[str, tuple[str, ...]] = {}
@@ -45,7 +45,7 @@ class ApprovedText(Struct, frozen=True, kw_only=True):
     text_hash: str
 
 
-class Refusal(Struct, frozen=True):
+class TextRefusal(Struct, frozen=True):
     """Why an issue's current text does not reach an agent."""
 
     kind: RefusalKind
@@ -53,7 +53,7 @@ class Refusal(Struct, frozen=True):
     """Where a suspected secret is, such as `line 3 of the description`."""
 
 
-class Remark(Struct, frozen=True, kw_only=True):
+class MaintainerComment(Struct, frozen=True, kw_only=True):
     """A comment by a person with write access, without hidden text."""
 
     id: int
@@ -64,12 +64,12 @@ class Remark(Struct, frozen=True, kw_only=True):
     has_secret: bool = False
 
 
-class Conversation(Struct, frozen=True, kw_only=True):
+class IssueDiscussion(Struct, frozen=True, kw_only=True):
     """The comments of an issue that count."""
 
     markers: Mapping[str, int] = {}
     """The position of each of waggle's own comments, by its marker."""
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[MaintainerComment, ...] = ()
 
 
 class WantedIssue(Struct, frozen=True, kw_only=True):
@@ -77,11 +77,11 @@ class WantedIssue(Struct, frozen=True, kw_only=True):
 
     issue: Issue
     links: tuple[IssueLink, ...] = ()
-    text: ApprovedText | Refusal | None = None
+    text: ApprovedText | TextRefusal | None = None
     """None if its task already has the current text."""
     approval: str = ""
     """The id of the latest label event, if it was read."""
-    conversation: Conversation = Conversation()
+    conversation: IssueDiscussion = IssueDiscussion()
     """It is only read if the plan depends on it."""
 
 
@@ -92,7 +92,7 @@ class IssueFacts(Struct, frozen=True, kw_only=True):
     repository: str
     repository_id: str
     label: str
-    tasks: Mapping[int, LinkedTask] = {}
+    tasks: Mapping[int, IssueTask] = {}
     wanted: Mapping[int, WantedIssue] = {}
     unwanted: Mapping[int, str] = {}
     """The issues that were seen to be closed, unlabelled or deleted, with the reason."""

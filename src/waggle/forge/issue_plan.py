@@ -11,8 +11,8 @@ from waggle.forge.issue_comments import describe_refusal, plan_conversation
 from waggle.forge.issue_facts import (
     ApprovedText,
     IssueFacts,
-    LinkedTask,
-    Refusal,
+    IssueTask,
+    TextRefusal,
     WantedIssue,
     format_subject,
 )
@@ -55,26 +55,26 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
     return Plan(actions=tuple(actions), notes=tuple(notes))
 
 
-def is_followed(task: LinkedTask) -> bool:
+def is_followed(task: IssueTask) -> bool:
     """Return whether changes to the task's issue still affect it."""
     return task.status in {"active", "withdrawn"} and not task.has_landed
 
 
-def will_have_task(wanted: WantedIssue, task: LinkedTask | None) -> bool:
+def will_have_task(wanted: WantedIssue, task: IssueTask | None) -> bool:
     """Return whether the issue has an active task once the plan is applied."""
     if task is None:
         return isinstance(wanted.text, ApprovedText)
-    is_unapproved = wanted.text == Refusal("unapproved")
+    is_unapproved = wanted.text == TextRefusal("unapproved")
     return task.status == "active" or (is_followed(task) and not is_unapproved)
 
 
-def _describe_standstill(wanted: WantedIssue, task: LinkedTask | None, waits: _Waits) -> str:
+def _describe_standstill(wanted: WantedIssue, task: IssueTask | None, waits: _Waits) -> str:
     """Return why nothing happens with an open issue until a person acts, or ""."""
     if task is not None and task.status == "dismissed":
         return f"its task {shorten_id(task.link.task)} was dropped or removed by hand"
     if task is not None and not is_followed(task):
         return "its task is finished, so further work needs a new issue"
-    if isinstance(wanted.text, Refusal):
+    if isinstance(wanted.text, TextRefusal):
         return f"its current text was not taken, because {describe_refusal(wanted.text)}"
     return waits.describe_cycle(wanted.issue.number)
 
@@ -83,7 +83,7 @@ def _plan_append(number: int, summary: str, *bodies: Body) -> Action:
     return AppendEntries(subject=format_subject(number), summary=summary, bodies=bodies)
 
 
-def _edit_task(task: LinkedTask, **changes: object) -> TaskEdit:
+def _edit_task(task: IssueTask, **changes: object) -> TaskEdit:
     heads = dict.fromkeys(head for field in changes for head in task.heads.get(field, ()))
     return replace(TaskEdit(task=task.link.task, over=tuple(heads)[:SUPERSEDED_MAX]), **changes)
 
@@ -110,7 +110,7 @@ def _plan_new_task(
 
 
 def _plan_update(
-    facts: IssueFacts, wanted: WantedIssue, task: LinkedTask, waits: _Waits
+    facts: IssueFacts, wanted: WantedIssue, task: IssueTask, waits: _Waits
 ) -> Iterator[Action]:
     """Yield one transaction, so that a task never runs with half of an update."""
     number, link, text = wanted.issue.number, task.link, wanted.text
@@ -126,7 +126,7 @@ def _plan_update(
         changes |= {"title": text.title, "prompt": text.prompt}
         text_hash = text.text_hash
         summaries.append("update the task's text")
-    if summaries and not isinstance(text, Refusal):
+    if summaries and not isinstance(text, TextRefusal):
         approval = wanted.approval
     if set(depends) != set(task.depends):
         changes["depends"] = depends

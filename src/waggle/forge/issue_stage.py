@@ -8,16 +8,16 @@ from functools import partial
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.forge.actions import Failure, Plan, is_fatal
+from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.hook_output import quote_last_rejection
 from waggle.forge.issue_facts import (
     ApprovedText,
-    Conversation,
+    IssueDiscussion,
     IssueFacts,
-    LinkedTask,
-    Refusal,
-    Remark,
+    IssueTask,
+    MaintainerComment,
     TaskStatus,
+    TextRefusal,
     WantedIssue,
     format_subject,
 )
@@ -50,8 +50,8 @@ def plan_issues(round_: Round) -> Plan:
 
 
 def _load_linked_task(
-    round_: Round, snapshot: Snapshot, link: forge.IssueLink, *, is_merged: bool
-) -> LinkedTask:
+    round_: Round, snapshot: Snapshot, link: forge.TaskIssueLink, *, is_merged: bool
+) -> IssueTask:
     db = round_.space.view.db
     (task,) = list_tasks_by_id(db, [link.task])
     fields = read_task_fields(db, task.id)
@@ -65,7 +65,7 @@ def _load_linked_task(
         status = "withdrawn" if is_withdrawn else "dismissed"
     questions = _list_open_questions(snapshot, task.id)
     failure = (scheduled.reason or "no reason given") if scheduled.state == "failed" else ""
-    return LinkedTask(
+    return IssueTask(
         link=link,
         status=status,
         depends=task.body.depends,
@@ -104,7 +104,7 @@ class _IssueObserver:
         self._round = round_
         self._driver = round_.driver
         self._label = round_.settings.label
-        self.failures: dict[int, Failure] = {}
+        self.failures: dict[int, RoundFailure] = {}
         self._issues: dict[int, Issue | None] = {issue.number: issue for issue in labelled}
         self._wanted: dict[int, WantedIssue] = {}
         self._unwanted: dict[int, str] = {}
@@ -161,7 +161,7 @@ class _IssueObserver:
         except WaggleError as error:
             if is_fatal(error) or error.code == "interrupted":
                 raise
-            self.failures[number] = Failure.from_error(format_subject(number), error)
+            self.failures[number] = RoundFailure.from_error(format_subject(number), error)
 
     def _get_issue(self, number: int) -> Issue | None:
         if number not in self._issues:
@@ -189,7 +189,7 @@ class _IssueObserver:
         if task is None or task.status == "withdrawn" or not is_current:
             wanted = self._judge_text(issue, task, is_current=is_current)
         needs_comments = task is not None and (task.questions or task.failure)
-        if needs_comments or isinstance(wanted.text, Refusal):
+        if needs_comments or isinstance(wanted.text, TextRefusal):
             wanted = replace(wanted, conversation=self._read_conversation(issue))
         if will_have_task(wanted, task):
             wanted = replace(wanted, links=tuple(self._driver.list_links(issue)))
@@ -199,16 +199,14 @@ class _IssueObserver:
             if is_child and link.number not in pending:
                 pending.append(link.number)
 
-    def _judge_text(
-        self, issue: Issue, task: LinkedTask | None, *, is_current: bool
-    ) -> WantedIssue:
+    def _judge_text(self, issue: Issue, task: IssueTask | None, *, is_current: bool) -> WantedIssue:
         event = (
             self._driver.get_label_event(issue, self._label) if self._is_labelled(issue) else None
         )
         people = [issue.author, *([event.actor, *event.editors] if event else [])]
         writers = {login for login in people if self._round.can_write(login)}
         refusal = find_missing_approval(issue, event, task.link if task else None, writers)
-        if refusal == Refusal("maybe_edited") and self._is_body_vouched_for(issue):
+        if refusal == TextRefusal("maybe_edited") and self._is_body_vouched_for(issue):
             refusal = None
         wanted = WantedIssue(issue=issue, text=refusal, approval=event.id if event else "")
         if refusal or is_current:
@@ -232,21 +230,21 @@ class _IssueObserver:
             and self._driver.get_label_event(current, self._label) == event
         )
 
-    def _build_text(self, issue: Issue) -> ApprovedText | Refusal:
+    def _build_text(self, issue: Issue) -> ApprovedText | TextRefusal:
         text = build_task_text(issue, self._read_conversation(issue).remarks)
-        if isinstance(text, Refusal):
+        if isinstance(text, TextRefusal):
             return text
         scan = partial(self._round.space.scan_for_secrets, place="issue")
         if scan(clean_title(issue)):
-            return Refusal("secret", "the title")
+            return TextRefusal("secret", "the title")
         if findings := scan(clean_text(issue.body)):
-            return Refusal("secret", f"visible line {findings[0].line} of the description")
+            return TextRefusal("secret", f"visible line {findings[0].line} of the description")
         return text
 
-    def _read_conversation(self, issue: Issue) -> Conversation:
+    def _read_conversation(self, issue: Issue) -> IssueDiscussion:
         comments = self._driver.list_comments(issue)
         remarks = [
-            Remark(
+            MaintainerComment(
                 id=comment.id,
                 position=position,
                 author=comment.author,
@@ -258,7 +256,9 @@ class _IssueObserver:
             and self._round.can_write(comment.author)
             and (text := clean_text(comment.body))
         ]
-        return Conversation(markers=self._round.list_own_markers(comments), remarks=tuple(remarks))
+        return IssueDiscussion(
+            markers=self._round.list_own_markers(comments), remarks=tuple(remarks)
+        )
 
     def _make_untrusted_task_error(self, task: str) -> WaggleError:
         (stored,) = list_tasks_by_id(self._round.space.view.db, [task])
@@ -283,7 +283,7 @@ class _IssueObserver:
         elif not self._is_merged(link):
             self._unwanted[number] = f"the issue was {'closed' if issue else 'deleted or moved'}"
 
-    def _is_merged(self, link: forge.IssueLink) -> bool:
+    def _is_merged(self, link: forge.TaskIssueLink) -> bool:
         """Return whether the task's pull request was merged, although the log does not say so."""
         recorded = self._pulls.get(link.task)
         if recorded is not None:

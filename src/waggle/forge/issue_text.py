@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 
-from waggle.forge.issue_facts import ApprovedText, Refusal, Remark
+from waggle.forge.issue_facts import ApprovedText, MaintainerComment, TextRefusal
 from waggle.forge.model import Issue, LabelEvent
 from waggle.forge.untrusted_text import clean_text
-from waggle.state.forge import IssueLink
+from waggle.state.forge import TaskIssueLink
 from waggle.utils.ids import blake2b
 from waggle.utils.text import format_count, sanitize_line
 
@@ -32,34 +32,34 @@ def compute_text_hash(issue: Issue) -> str:
 
 
 def find_missing_approval(
-    issue: Issue, event: LabelEvent | None, link: IssueLink | None, writers: Collection[str]
-) -> Refusal | None:
+    issue: Issue, event: LabelEvent | None, link: TaskIssueLink | None, writers: Collection[str]
+) -> TextRefusal | None:
     """Return why no person with write access vouches for the issue's current text, or None.
 
     `event` is the latest labelling, `link` belongs to the issue's task, and `writers` are those of
     the people involved who have write access.
     """
     if event is not None and event.actor not in writers:
-        return Refusal("unapproved")
+        return TextRefusal("unapproved")
     if link is not None and link.text_hash == compute_text_hash(issue):
         return None
     if event is not None and event.editors:
-        return None if all(editor in writers for editor in event.editors) else Refusal("edited")
+        return None if all(editor in writers for editor in event.editors) else TextRefusal("edited")
     if issue.author in writers:
         return None
-    return Refusal("unapproved") if event is None else _find_edit_after_label(event, link)
+    return TextRefusal("unapproved") if event is None else _find_edit_after_label(event, link)
 
 
-def _find_edit_after_label(event: LabelEvent, link: IssueLink | None) -> Refusal | None:
+def _find_edit_after_label(event: LabelEvent, link: TaskIssueLink | None) -> TextRefusal | None:
     if event.edited_since == "unknown":
-        return Refusal("maybe_edited")
+        return TextRefusal("maybe_edited")
     # Whatever the forge's history says, a label that has approved one text never approves another.
     if event.edited_since == "yes" or (link is not None and link.approval == event.id):
-        return Refusal("edited")
+        return TextRefusal("edited")
     return None
 
 
-def is_copy_of_body(remark: Remark, issue: Issue) -> bool:
+def is_copy_of_body(remark: MaintainerComment, issue: Issue) -> bool:
     """Return whether a maintainer's comment is the issue's body and nothing else, quoted or not."""
     body = _list_visible_lines(clean_text(issue.body))
     unquoted = re.sub(r"(?m)^> ?", "", remark.text)
@@ -70,13 +70,15 @@ def _list_visible_lines(text: str) -> list[str]:
     return [line.rstrip() for line in text.strip().split("\n") if line.strip()]
 
 
-def build_task_text(issue: Issue, remarks: Sequence[Remark]) -> ApprovedText | Refusal:
+def build_task_text(
+    issue: Issue, remarks: Sequence[MaintainerComment]
+) -> ApprovedText | TextRefusal:
     """Return the title and the prompt, which includes as many of the latest `remarks` as fit."""
     title = clean_title(issue)
     prompt = f"{title}\n\n{clean_text(issue.body)}".rstrip()
     free_bytes = PROMPT_BYTES_MAX - len(prompt.encode())
     if free_bytes < 0:
-        return Refusal("too_long")
+        return TextRefusal("too_long")
     remarks = [remark for remark in remarks if not is_copy_of_body(remark, issue)]
     sections: list[str] = []
     for remark in reversed(remarks):

@@ -132,7 +132,7 @@ class PullRequest(Model, frozen=True, kw_only=True):
     updated_ms: int = 0
 
 
-class Check(Model, frozen=True, kw_only=True):
+class CiCheck(Model, frozen=True, kw_only=True):
     """The latest result of one CI job or commit status. A skipped job counts as a success."""
 
     name: str
@@ -144,7 +144,7 @@ class Check(Model, frozen=True, kw_only=True):
 
 
 class CommitStatus(Model, frozen=True, kw_only=True):
-    """A status that waggle sets on a commit. It is then listed as a `Check` of the same name."""
+    """A status that waggle sets on a commit. It is then listed as a `CiCheck` of the same name."""
 
     name: str
     state: CheckState

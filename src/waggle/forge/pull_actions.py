@@ -14,7 +14,7 @@ from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_hook_output
 from waggle.forge.model import CommitStatus, PullRequest
 from waggle.forge.pull_commits import PullCommits, PushRefusedError
-from waggle.forge.pull_model import Change, Notice, Offer
+from waggle.forge.pull_model import BranchChange, Notice, Offer
 from waggle.forge.round import Round
 from waggle.state.forge_entries import ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
@@ -84,7 +84,7 @@ class PushBranch(Action, frozen=True, kw_only=True):
         _remember_refusal(store_dir, self.branch, is_refused=False)
 
     def _explain_refusal(
-        self, round_: Round, changes: Sequence[Change], output: str, *, is_remote: bool
+        self, round_: Round, changes: Sequence[BranchChange], output: str, *, is_remote: bool
     ) -> None:
         """Post a hook's `output` on the open pull request, or else on the first change's issue."""
         driver, issues = round_.driver, read_issue_numbers(round_)

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.forge.pull_model import BRANCH_PREFIX, Change, Head, Offer
+from waggle.forge.pull_model import BRANCH_PREFIX, BranchChange, BranchHead, Offer
 from waggle.git.transport import classify_push_failure
 from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.space import LocalSpace
@@ -175,7 +175,9 @@ class PullCommits:
 
     # --- recognizing -----------------------------------------------------------------------------
 
-    def inspect_branch(self, branch: str, commit: str, known: Sequence[Change] = ()) -> Head:
+    def inspect_branch(
+        self, branch: str, commit: str, known: Sequence[BranchChange] = ()
+    ) -> BranchHead:
         """Fetch and describe the tip of `branch`. `known` is its contents, if waggle made it."""
         if not self.fetch_commit(commit, branch):
             raise WaggleError(
@@ -183,10 +185,14 @@ class PullCommits:
                 f"could not fetch {sanitize_line(branch)}, so it was not touched",
                 "Check that `git fetch` works, then run `waggle forge sync` again.",
             )
-        head = Head(commit=commit, changes=tuple(known)) if known else self.inspect_commit(commit)
+        head = (
+            BranchHead(commit=commit, changes=tuple(known))
+            if known
+            else self.inspect_commit(commit)
+        )
         return replace(head, has_conflicts=head.is_own and self._has_conflicts(commit))
 
-    def inspect_commit(self, commit: str) -> Head:
+    def inspect_commit(self, commit: str) -> BranchHead:
         """Find the candidates that `commit` adds to the target, and whether it adds more."""
         output = commits.open_common_git(self._repository).run(
             "log",
@@ -209,8 +215,8 @@ class PullCommits:
             reverts = _REVERTED_CANDIDATE.findall(message)
             reverted += reverts
             is_own = is_own and self._is_own_commit(ids.split(), named, reverts)
-        changes = tuple(Change(task, candidate) for task, candidate in found.items())
-        return Head(commit=commit, changes=changes, reverted=tuple(reverted), is_own=is_own)
+        changes = tuple(BranchChange(task, candidate) for task, candidate in found.items())
+        return BranchHead(commit=commit, changes=changes, reverted=tuple(reverted), is_own=is_own)
 
     def _is_own_commit(
         self, ids: Sequence[str], named: Sequence[str], reverted: Sequence[str]

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from waggle.forge.pull_model import Change, Offer
+from waggle.forge.pull_model import BranchChange, Offer
 from waggle.forge.untrusted_text import format_quote
 from waggle.ranking.verdicts import format_verdict_label
 from waggle.space import LocalSpace
@@ -93,7 +93,7 @@ def build_text(
     return wrap_text(offer, "\n\n".join(paragraphs))
 
 
-def _describe_change(space: LocalSpace, snapshot: Snapshot, change: Change) -> Iterator[str]:
+def _describe_change(space: LocalSpace, snapshot: Snapshot, change: BranchChange) -> Iterator[str]:
     queue = snapshot.queue
     candidate, name = queue.candidates[change.candidate], shorten_id(change.candidate)
     yield f"## {escape_markdown(queue.tasks[change.task].title)}"

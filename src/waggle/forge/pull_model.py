@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from waggle.forge.model import Check, CommitStatus, PullRequest, Review
+from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
 from waggle.state.forge_entries import ForgeFeedback, ForgePull
 
 BRANCH_PREFIX = "waggle/"
@@ -20,7 +20,7 @@ def format_issue_branch(number: int) -> str:
     return f"{BRANCH_PREFIX}issue-{number}"
 
 
-class Change(Struct, frozen=True):
+class BranchChange(Struct, frozen=True):
     """A task with the candidate that a branch contains for it."""
 
     task: str
@@ -30,17 +30,17 @@ class Change(Struct, frozen=True):
 class Offer(Struct, frozen=True, kw_only=True):
     """What a branch should contain. It merges cleanly into the target."""
 
-    changes: tuple[Change, ...]
+    changes: tuple[BranchChange, ...]
     reverted: tuple[str, ...] = ()
     """Landed candidates that the batch reverts."""
     is_draft: bool = False
 
 
-class Head(Struct, frozen=True, kw_only=True):
+class BranchHead(Struct, frozen=True, kw_only=True):
     """The commit at the tip of a branch, and what it contains."""
 
     commit: str
-    changes: tuple[Change, ...] = ()
+    changes: tuple[BranchChange, ...] = ()
     reverted: tuple[str, ...] = ()
     is_own: bool = True
     """Whether it consists of candidates only, so that overwriting it loses nobody's work."""
@@ -52,8 +52,8 @@ class ObservedPull(Struct, frozen=True, kw_only=True):
     """A pull request with its contents. Checks and reviews are read only while it is open."""
 
     pull: PullRequest
-    head: Head
-    checks: tuple[Check, ...] = ()
+    head: BranchHead
+    checks: tuple[CiCheck, ...] = ()
     reviews: tuple[Review, ...] = ()
     """The reviews of people with write access, oldest first, with cleaned text."""
     ci_log: str = ""
@@ -91,7 +91,7 @@ class Lane(Struct, frozen=True, kw_only=True):
     notice: Notice | None = None
     """Why nothing is offered, if a person has to know."""
     is_notice_posted: bool = False
-    remote_head: Head | None = None
+    remote_head: BranchHead | None = None
     """None if the remote has no such branch."""
     pulls: tuple[ObservedPull, ...] = ()
     """The open pull request, and others whose state may have changed."""

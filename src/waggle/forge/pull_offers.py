@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from waggle.forge import pull_notices
 from waggle.forge.model import STATUS_DESCRIPTION_CHARS_MAX, CheckState, CommitStatus
 from waggle.forge.pull_commits import PullCommits
-from waggle.forge.pull_model import STATUS_NAME, Change, Lane, Notice, Offer
-from waggle.state.forge import IssueLink
+from waggle.forge.pull_model import STATUS_NAME, BranchChange, Lane, Notice, Offer
+from waggle.state.forge import TaskIssueLink
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import QueuedCandidate
@@ -18,7 +18,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.ci_files import filter_ci_paths
 
 
-def add_task_offer(lane: Lane, link: IssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:
+def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:
     """Return `lane` with what the queue offers for the task of `link`."""
     withdrawal = _explain_withdrawal(snapshot, link.task)
     if withdrawal or link.hold:
@@ -35,7 +35,7 @@ def add_task_offer(lane: Lane, link: IssueLink, snapshot: Snapshot, git: PullCom
             return replace(lane, withdrawal=withdrawal, notice=notice)
         if ci_notice := _find_unapproved_ci_change(candidate, git):
             return replace(lane, notice=ci_notice)
-        change = Change(link.task, candidate.id)
+        change = BranchChange(link.task, candidate.id)
         return replace(lane, offer=Offer(changes=(change,), is_draft=candidate.awaits_review))
     return lane
 
@@ -103,7 +103,7 @@ def add_batch_offer(lane: Lane, snapshot: Snapshot, git: PullCommits, *, has_tes
         return lane  # the rest is being tested again, for example because the target moved
     has_revert = branch.commits[0].candidate is None
     offer = Offer(
-        changes=tuple(Change(candidates[item].task, item) for item in tested),
+        changes=tuple(BranchChange(candidates[item].task, item) for item in tested),
         reverted=branch.reverted if has_revert else (),
     )
     return replace(lane, offer=offer)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from waggle.forge import feedback, pull_notices
-from waggle.forge.actions import Action, AddLabel, AppendEntries, Failure, Plan, PostComment
+from waggle.forge.actions import Action, AddLabel, AppendEntries, Plan, PostComment, RoundFailure
 from waggle.forge.model import CommitStatus, PullRequest
 from waggle.forge.pull_actions import (
     CloseIssue,
@@ -39,7 +39,7 @@ _UNTESTED = CommitStatus(
 def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
     """Return the actions that bring branches, pull requests and the log into agreement."""
     actions: list[Action] = []
-    failures: list[Failure] = []
+    failures: list[RoundFailure] = []
     notes: list[str] = []
     ready: list[tuple[Lane, Offer]] = []
     for lane in state.lanes:
@@ -106,8 +106,8 @@ def _is_blocked_by_foreign_branch(lane: Lane) -> bool:
     return not any(item.state == "merged" and item.head == head.commit for item in lane.records)
 
 
-def _report_foreign_branch(lane: Lane) -> Failure:
-    return Failure(
+def _report_foreign_branch(lane: Lane) -> RoundFailure:
+    return RoundFailure(
         subject=lane.name,
         action="open a pull request",
         code="would_lose",

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.forge import feedback, feedback_text, pull_offers, pull_planner
-from waggle.forge.actions import Failure, Plan, is_fatal
+from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_last_rejection
-from waggle.forge.model import Check, PullRequest, Review
+from waggle.forge.model import CiCheck, PullRequest, Review
 from waggle.forge.pull_actions import (
     CommentOnIssue,
     OpenPullRequest,
@@ -27,8 +27,8 @@ from waggle.forge.pull_model import (
     BATCH_BRANCH,
     BRANCH_PREFIX,
     STATUS_NAME,
-    Change,
-    Head,
+    BranchChange,
+    BranchHead,
     Lane,
     ObservedPull,
     PullsState,
@@ -51,14 +51,14 @@ def plan_pull_requests(round_: Round) -> Plan:
     """Plan everything that concerns pull requests. An error in one lane leaves out only that."""
     observer = _Observer(round_)
     lanes: list[Lane] = []
-    failures: list[Failure] = []
+    failures: list[RoundFailure] = []
     for lane in observer.list_lanes():
         try:
             lanes.append(observer.observe_lane(lane))
         except WaggleError as error:
             if is_fatal(error) or error.code == "interrupted":
                 raise
-            failures.append(Failure.from_error(lane.name, error))
+            failures.append(RoundFailure.from_error(lane.name, error))
     plan = pull_planner.plan_pulls(observer.build_state(lanes), round_.settings)
     return replace(plan, failures=(*failures, *plan.failures))
 
@@ -292,31 +292,31 @@ class _Observer:
             else:
                 yield self._observe_open_pull(lane, pull)
 
-    def _list_recorded_changes(self, lane: Lane, commit: str) -> list[Change]:
+    def _list_recorded_changes(self, lane: Lane, commit: str) -> list[BranchChange]:
         """Return the contents of `commit` if the log says that it is waggle's own."""
         records = [item for item in lane.records if item.state == "open" and item.head == commit]
         # The log does not keep the order of a batch's candidates.
         if lane.issue is None or len(records) != 1 or records[0].taken_over:
             return []
-        return [Change(records[0].task, records[0].candidate)]
+        return [BranchChange(records[0].task, records[0].candidate)]
 
-    def _list_described_changes(self, lane: Lane, pull: PullRequest) -> tuple[Change, ...]:
+    def _list_described_changes(self, lane: Lane, pull: PullRequest) -> tuple[BranchChange, ...]:
         """Return the lane's candidates that the text names, if a device may have written it."""
         names = set(list_described_candidates(pull.body))
         changes = tuple(
-            Change(item.task, item.id)
+            BranchChange(item.task, item.id)
             for item in self._snapshot.queue.candidates.values()
             if shorten_id(item.id) in names
             and lane.issue in {None, self._issue_by_task.get(item.task)}
         )
         return changes if changes and self._round.may_be_device(pull.author) else ()
 
-    def _find_final_head(self, lane: Lane, pull: PullRequest) -> Head:
+    def _find_final_head(self, lane: Lane, pull: PullRequest) -> BranchHead:
         """Return what a pull request contained when it ended. No changes means: as recorded."""
         records = lane.list_records(pull.number)
         if not records:
-            return Head(commit=pull.head, changes=self._list_described_changes(lane, pull))
-        recorded = Head(commit=records[0].head or pull.head)
+            return BranchHead(commit=pull.head, changes=self._list_described_changes(lane, pull))
+        recorded = BranchHead(commit=records[0].head or pull.head)
         is_unchanged = pull.head == records[0].head or records[0].state == pull.state
         if is_unchanged or not pull.head or not self._git.fetch_commit(pull.head, lane.branch):
             return recorded
@@ -329,7 +329,7 @@ class _Observer:
     def _observe_open_pull(self, lane: Lane, pull: PullRequest) -> ObservedPull:
         records = lane.list_records(pull.number)
         # Without its branch, the pull request is about to be closed, or the branch is restored.
-        head = lane.remote_head or Head(
+        head = lane.remote_head or BranchHead(
             commit=pull.head, is_own=not any(item.taken_over for item in records)
         )
         if not records and not head.changes:
@@ -382,7 +382,7 @@ class _Observer:
                 logs.append((check.name, f"(the log could not be read: {error.message})"))
         return feedback_text.join_log_tails(logs, self._scan)
 
-    def _clean_check(self, check: Check) -> Check:
+    def _clean_check(self, check: CiCheck) -> CiCheck:
         if check.state != "failure" or check.name == STATUS_NAME:
             return check
         name, description = (

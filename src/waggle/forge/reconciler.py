@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.forge.actions import Action, Failure, Plan, Stage, is_fatal
+from waggle.forge.actions import Action, Plan, RoundFailure, Stage, is_fatal
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.lease import ForgeLease, LeaseLostError
@@ -36,7 +36,7 @@ ROUND_SUBJECT = "forge"
 """The subject of failures that concern no single issue or pull request."""
 
 
-class Step(Model, frozen=True, kw_only=True):
+class ReportedAction(Model, frozen=True, kw_only=True):
     """An action, as it is reported."""
 
     subject: str
@@ -46,10 +46,10 @@ class Step(Model, frozen=True, kw_only=True):
 class RoundReport(Model, frozen=True, kw_only=True):
     """What one round did."""
 
-    done: tuple[Step, ...] = ()
-    planned: tuple[Step, ...] = ()
+    done: tuple[ReportedAction, ...] = ()
+    planned: tuple[ReportedAction, ...] = ()
     """What was not tried: in a dry run, after a failure, or because another device is busy."""
-    failed: tuple[Failure, ...] = ()
+    failed: tuple[RoundFailure, ...] = ()
     notes: tuple[str, ...] = ()
     """What waits for a person."""
     busy: str = ""
@@ -67,7 +67,7 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     dry_run: bool = False,
     wait_s: float = 0.0,
     rewrite: CommitRewriter | None = None,
-    on_done: Callable[[Step], None] = lambda _step: None,
+    on_done: Callable[[ReportedAction], None] = lambda _step: None,
 ) -> RoundReport:
     """Run one round, and report errors instead of raising them.
 
@@ -105,20 +105,20 @@ def sync_log(round_: Round, remotes: Sequence[Remote]) -> None:
         )
 
 
-def _to_step(action: Action) -> Step:
-    return Step(subject=action.subject, action=action.describe())
+def _to_step(action: Action) -> ReportedAction:
+    return ReportedAction(subject=action.subject, action=action.describe())
 
 
 class _RoundRunner:
     """Runs the stages and collects the report."""
 
-    def __init__(self, round_: Round, on_done: Callable[[Step], None]) -> None:
+    def __init__(self, round_: Round, on_done: Callable[[ReportedAction], None]) -> None:
         self._round = round_
         self._on_done = on_done
         self._plans: dict[Stage, Plan] = {}
         """The latest plan of each stage."""
         self._done: list[Action] = []
-        self._failed: list[tuple[Action | None, Failure]] = []
+        self._failed: list[tuple[Action | None, RoundFailure]] = []
         self._holder = ""
 
     def run(self, wait_s: float) -> None:
@@ -152,7 +152,7 @@ class _RoundRunner:
         except WaggleError as error:
             if error.code == "interrupted":
                 raise
-            self._failed.append((None, Failure.from_error(ROUND_SUBJECT, error)))
+            self._failed.append((None, RoundFailure.from_error(ROUND_SUBJECT, error)))
             return False
         return True
 
@@ -167,7 +167,7 @@ class _RoundRunner:
         except WaggleError as error:
             if is_fatal(error) or error.code == "interrupted":
                 raise
-            plan = Plan(failures=(Failure.from_error(ROUND_SUBJECT, error),))
+            plan = Plan(failures=(RoundFailure.from_error(ROUND_SUBJECT, error),))
         self._plans[stage] = plan
         return plan
 
@@ -196,7 +196,7 @@ class _RoundRunner:
         except WaggleError as error:
             if error.code == "interrupted" or isinstance(error, LeaseLostError):
                 raise
-            failure = Failure.from_error(action.subject, error, action.describe())
+            failure = RoundFailure.from_error(action.subject, error, action.describe())
             self._failed.append((action, failure))
             return not is_fatal(error)
         self._done.append(action)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from waggle.forge.actions import Action, AppendEntries, Plan
 from waggle.forge.round import Round
-from waggle.state.forge import IssueLink, list_pulls, read_issue_links
+from waggle.state.forge import TaskIssueLink, list_pulls, read_issue_links
 from waggle.state.forge_entries import ForgeLink, ForgePull
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit
 from waggle.state.tasks import list_tasks_by_id, read_task_fields
@@ -57,7 +57,7 @@ def split_pull_records(round_: Round) -> tuple[list[ForgePull], list[ForgePull]]
     return own, foreign
 
 
-def _plan_identifying(link: IssueLink, repository_id: str) -> Action:
+def _plan_identifying(link: TaskIssueLink, repository_id: str) -> Action:
     body = ForgeLink(
         task=link.task,
         url=link.url,
@@ -70,7 +70,7 @@ def _plan_identifying(link: IssueLink, repository_id: str) -> Action:
     return AppendEntries(subject=f"issue #{link.number}", summary=summary, bodies=(body,))
 
 
-def _plan_dropping(round_: Round, link: IssueLink) -> Iterator[Action]:
+def _plan_dropping(round_: Round, link: TaskIssueLink) -> Iterator[Action]:
     """Drop an unfinished task. The issue stage brings it back if its repository returns."""
     db = round_.space.view.db
     (task,) = list_tasks_by_id(db, [link.task])

@@ -12,7 +12,7 @@ from waggle.forge.model import Comment
 from waggle.log.entry import Agent, Body
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import Draft, LocalSpace
-from waggle.state.forge import IssueLink, list_accounts, read_issue_links
+from waggle.state.forge import TaskIssueLink, list_accounts, read_issue_links
 from waggle.state.forge_entries import ForgeAccount
 from waggle.store.journal import Written
 from waggle.utils.ids import blake2b
@@ -102,7 +102,7 @@ class Round:
         """The identity of the repository, whatever its name is now."""
         return self.driver.get_repository_id()
 
-    def is_own_link(self, link: IssueLink) -> bool:
+    def is_own_link(self, link: TaskIssueLink) -> bool:
         """Return whether `link` leads to an issue of this repository."""
         location, name = self.driver.location, link.repository.lower()
         if link.forge != location.kind:
@@ -124,7 +124,7 @@ class Round:
                 return None
             raise
 
-    def read_links(self, replicas: Iterable[str]) -> dict[str, IssueLink]:
+    def read_links(self, replicas: Iterable[str]) -> dict[str, TaskIssueLink]:
         """Return the links that `replicas` made to this repository's issues, by task."""
         links = read_issue_links(self.space.view.db, replicas)
         return {task: link for task, link in links.items() if self.is_own_link(link)}

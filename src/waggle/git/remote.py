@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.git.locate import ARCHIVE_DIR
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.ids import blake2b, is_replica_id
@@ -218,7 +218,7 @@ class RejectedRef(Struct, frozen=True):
     """A rejected ref: the object id that the remote advertised, and the reason."""
 
     oid: str
-    failure: Trouble = msgspec.field(name="trouble")
+    failure: RemoteProblem = msgspec.field(name="trouble")
 
 
 class Mirror(Struct, frozen=True, kw_only=True):

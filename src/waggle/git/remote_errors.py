@@ -200,7 +200,7 @@ _NOISE_PATTERN = (
 _RETRY_AFTER_PATTERN = r"(?i)(?:try again in|retry.after:?) (\d{1,6})\b"
 
 
-class Trouble(Model, frozen=True, kw_only=True):
+class RemoteProblem(Model, frozen=True, kw_only=True):
     """Why a remote operation failed, and a safe next step."""
 
     kind: FailureKind
@@ -217,10 +217,13 @@ class Trouble(Model, frozen=True, kw_only=True):
     """The page at which the host explains or lifts its refusal, if it gave one."""
 
 
-def make_remote_failure(kind: FailureKind, text: str, wait_s: int = 0) -> Trouble:
+Trouble = RemoteProblem  # the released name
+
+
+def make_remote_failure(kind: FailureKind, text: str, wait_s: int = 0) -> RemoteProblem:
     """Create a failure of `kind` with the matching next step."""
     is_transient = kind in TRANSIENT_KINDS
-    return Trouble(
+    return RemoteProblem(
         kind=kind,
         text=_summarize_stderr(text),
         next_step=_NEXT_STEPS[kind],
@@ -229,7 +232,7 @@ def make_remote_failure(kind: FailureKind, text: str, wait_s: int = 0) -> Troubl
     )
 
 
-def classify_remote_failure(stderr: str, status: int | None) -> Trouble:
+def classify_remote_failure(stderr: str, status: int | None) -> RemoteProblem:
     """Classify git's stderr. `status` is its exit status, or None if it timed out."""
     if status is None:
         return make_remote_failure("slow", "git timed out")
@@ -245,7 +248,7 @@ def _iter_matching_kinds(output: str) -> Iterator[FailureKind]:
     )
 
 
-def _classify_rejection(output: str) -> Trouble:
+def _classify_rejection(output: str) -> RemoteProblem:
     """Classify the output for a ref that the host did not update: a lost race, or a refusal.
 
     A hook may quote file names and commit messages, so only git's summary can indicate a race.
@@ -270,7 +273,7 @@ def _classify_rejection(output: str) -> Trouble:
         kind = "denied"
     explanation = _redact_credentials(" / ".join(list_explanation_lines(output)))
     link = sanitize_line(find_help_link(explanation), LINE_CHARS_MAX)
-    return Trouble(
+    return RemoteProblem(
         kind=kind,
         text=sanitize_line(explanation, REFUSAL_CHARS_MAX),
         next_step=get_refusal_next_step(kind, cause or "other", link),
@@ -298,7 +301,7 @@ def get_refusal_next_step(kind: FailureKind, cause: RefusalCause, link: str = ""
     )
 
 
-def _make_failure_with_delay(kind: FailureKind, stderr: str, status: int) -> Trouble:
+def _make_failure_with_delay(kind: FailureKind, stderr: str, status: int) -> RemoteProblem:
     retry_after = re.search(_RETRY_AFTER_PATTERN, stderr) if kind == "limited" else None
     wait_s = min(int(retry_after[1]), WAIT_S_MAX) if retry_after else 0
     return make_remote_failure(kind, stderr or f"git exited with status {status}", wait_s)

@@ -32,7 +32,7 @@ from waggle.git.remote import (
 )
 from waggle.git.remote_errors import (
     REMOTE_WIDE_KINDS,
-    Trouble,
+    RemoteProblem,
     classify_remote_failure,
     make_remote_failure,
 )
@@ -107,9 +107,9 @@ def build_remote_config_args(remote: Remote) -> list[str]:
     return [*_CONFIG_ARGS, "-c", f"remote.{remote.name}.mirror=false"]
 
 
-def parse_push_porcelain(stdout: str, stderr: str) -> dict[str, Trouble | None]:
+def parse_push_porcelain(stdout: str, stderr: str) -> dict[str, RemoteProblem | None]:
     """Parse `git push --porcelain` into a map from remote ref to its failure, or None if pushed."""
-    outcomes: dict[str, Trouble | None] = {}
+    outcomes: dict[str, RemoteProblem | None] = {}
     for row in stdout.split("\n"):
         flag, tab, rest = row.partition("\t")
         if not tab or flag not in {" ", "*", "=", "!", "+", "-"}:
@@ -125,7 +125,7 @@ def parse_push_porcelain(stdout: str, stderr: str) -> dict[str, Trouble | None]:
     return outcomes
 
 
-def classify_push_failure(result: ProcessResult) -> Trouble:
+def classify_push_failure(result: ProcessResult) -> RemoteProblem:
     """Return why a `git push --porcelain` failed: the first ref's failure, or else git's own."""
     outcomes = parse_push_porcelain(result.stdout.decode(errors="replace"), result.stderr)
     failure = next(filter(None, outcomes.values()), None)
@@ -178,7 +178,7 @@ class _ArchiveChangedError(Exception):
 class FetchResult(Struct, frozen=True, kw_only=True):
     """The result of a fetch. The mirror reflects the remote unless there is a failure."""
 
-    failure: Trouble | None
+    failure: RemoteProblem | None
     mirror: Mirror = Mirror()
     other_prefix: str = ""
     """The prefix under which the remote has logs, if it has none under the configured prefix."""
@@ -189,14 +189,14 @@ class RefPushResult(Struct, frozen=True, kw_only=True):
 
     oid: str
     """The object that was pushed, or "" for a deletion."""
-    failure: Trouble | None
+    failure: RemoteProblem | None
     """Why the ref was not updated, or None if it was updated or already up to date."""
 
 
 class PushResult(Struct, frozen=True, kw_only=True):
     """The result of a push: an outcome for each ref, or a failure of the whole push."""
 
-    failure: Trouble | None
+    failure: RemoteProblem | None
     refs: Mapping[str, RefPushResult]
 
 
@@ -234,7 +234,7 @@ class Transport:
     ) -> FetchResult:
         with self._open_job() as job:
             advertised = self._list_refs(job, remote, ref_dirs)
-            if isinstance(advertised, Trouble):
+            if isinstance(advertised, RemoteProblem):
                 return FetchResult(failure=advertised, mirror=local_state.mirror)
             other_prefix = (
                 "" if advertised else self._find_other_prefix_with_logs(job, remote, ref_dirs)
@@ -243,7 +243,7 @@ class Transport:
             wanted = self._find_refs_to_fetch(local_state.mirror, planned, ref_dirs)
             archives = select_archive_refs(advertised, ref_dirs)
 
-            def fetch_batch(names: Sequence[str]) -> Trouble | None:
+            def fetch_batch(names: Sequence[str]) -> RemoteProblem | None:
                 # An archive stands for many logs, which cannot be fetched separately.
                 factor = UNKNOWN_REFS_MAX if archives.keys() >= {*names} else FETCH_SIZE_FACTOR
                 failure = self._fetch_refs(job, remote, factor * local_state.entry_bytes, names)
@@ -278,7 +278,7 @@ class Transport:
             remote_refs = (
                 {} if prefix == remote.prefix else self._list_refs(job, remote, other_dirs)
             )
-            if not isinstance(remote_refs, Trouble) and list_log_refs(
+            if not isinstance(remote_refs, RemoteProblem) and list_log_refs(
                 Mirror(refs=remote_refs), other_dirs
             ):
                 return prefix
@@ -314,7 +314,7 @@ class Transport:
 
     def _fetch_refs(
         self, job: Job, remote: Remote, bytes_max: int, names: Sequence[str]
-    ) -> Trouble | None:
+    ) -> RemoteProblem | None:
         args = (*FETCH_ARGS, "--", remote.location, *names)
         status, _, stderr = self._run_git(job, remote, args, bytes_max)
         failure = None if status == 0 else classify_remote_failure(stderr, status)
@@ -323,14 +323,14 @@ class Transport:
         remove_truncated_packs(self._git.git_dir, bytes_max)
         return make_remote_failure("large", f"the fetch exceeds the limit of {bytes_max} bytes")
 
-    def list_refs(self, remote: Remote, ref_dirs: Sequence[str]) -> dict[str, str] | Trouble:
+    def list_refs(self, remote: Remote, ref_dirs: Sequence[str]) -> dict[str, str] | RemoteProblem:
         """Return the object id of each remote ref under `ref_dirs` that has a printable name."""
         with self._open_job() as job:
             return self._list_refs(job, remote, ref_dirs)
 
     def _list_refs(
         self, job: Job, remote: Remote, ref_dirs: Sequence[str]
-    ) -> dict[str, str] | Trouble:
+    ) -> dict[str, str] | RemoteProblem:
         patterns = [f"{ref_dir}*" for ref_dir in ref_dirs]
         status, stdout, stderr = self._run_git(
             job, remote, ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns)
@@ -409,11 +409,11 @@ class Transport:
             == 0
         )
 
-    def detect_hidden_ref(self, remote: Remote, name: str) -> Trouble | None:
+    def detect_hidden_ref(self, remote: Remote, name: str) -> RemoteProblem | None:
         """Return a failure if the remote accepted the ref `name` but does not advertise it."""
         for polls_left in reversed(range(HOST_LAG_POLLS)):
             remote_refs = self.list_refs(remote, [name])
-            if isinstance(remote_refs, Trouble) or name in remote_refs:
+            if isinstance(remote_refs, RemoteProblem) or name in remote_refs:
                 return None
             time.sleep(HOST_LAG_S / HOST_LAG_POLLS if polls_left else 0)
         return make_remote_failure("layout", f"it accepted {name} but does not allow fetching it")
@@ -462,10 +462,10 @@ REMOTE_JOBS = JobGroup()
 
 
 def _were_refs_archived(
-    before: Mapping[str, str], after: Mapping[str, str] | Trouble, ref_dirs: Sequence[str]
+    before: Mapping[str, str], after: Mapping[str, str] | RemoteProblem, ref_dirs: Sequence[str]
 ) -> bool:
     """Return whether refs have disappeared between two listings of a remote with an archive."""
-    if isinstance(after, Trouble):
+    if isinstance(after, RemoteProblem):
         return False
     return bool(select_archive_refs(after, ref_dirs) and before.keys() - after.keys())
 
@@ -496,16 +496,16 @@ def run_remote_command(
 class PartialFetch(Struct, frozen=True, kw_only=True):
     """The result of fetching refs in batches."""
 
-    failure: Trouble | None
+    failure: RemoteProblem | None
     """A failure that is not specific to one ref, after which the remaining refs were not tried."""
     fetched: frozenset[str]
     """The refs that were fetched."""
-    rejected: Mapping[str, Trouble]
+    rejected: Mapping[str, RemoteProblem]
     """The refs that git rejected, with the reason for each."""
 
 
 def fetch_with_bisection(
-    fetch: Callable[[Sequence[str]], Trouble | None], wanted: Sequence[str]
+    fetch: Callable[[Sequence[str]], RemoteProblem | None], wanted: Sequence[str]
 ) -> PartialFetch:
     """Fetch refs in batches, bisecting each batch that fails.
 
@@ -513,8 +513,8 @@ def fetch_with_bisection(
     one more fetch for each halving.
     """
     fetched: set[str] = set()
-    rejected: dict[str, Trouble] = {}
-    busy_failure: Trouble | None = None
+    rejected: dict[str, RemoteProblem] = {}
+    busy_failure: RemoteProblem | None = None
     batches = [wanted[start : start + REFS_MAX] for start in range(0, len(wanted), REFS_MAX)][::-1]
     while batches:
         names = batches.pop()
@@ -542,7 +542,7 @@ class PrefixSupport(Struct, frozen=True, kw_only=True):
     """Whether a remote accepts refs under a prefix."""
 
     prefix: str
-    failure: Trouble | None
+    failure: RemoteProblem | None
     """Why the prefix cannot be used, or None if it can."""
     leftover_ref: str | None
     """The probe ref, if the host did not allow deleting it."""

@@ -65,7 +65,7 @@ class CommandJob(Struct, frozen=True, kw_only=True):
     """A shell command that exits with 0 if the effect has happened, and with 1 if it has not."""
 
 
-class CommandResult(Struct, frozen=True, kw_only=True):
+class EffectCommandResult(Struct, frozen=True, kw_only=True):
     """The outcome of running a command as an effect."""
 
     effect: Effect
@@ -80,13 +80,13 @@ class _RunnerReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message from the runner to its caller: the location of the output, or the final outcome."""
 
     follow: str = ""
-    ran: CommandResult | None = None
+    ran: EffectCommandResult | None = None
     error: tuple[str, str, str] | None = None
 
 
 def run_command_once(
     job: CommandJob, on_output: OutputCallback, runner_module: str = RUNNER_MODULE
-) -> CommandResult:
+) -> EffectCommandResult:
     """Run a command at most once across all devices, or return its recorded outcome.
 
     Raises the same errors as `EffectDirectory.begin`.
@@ -146,7 +146,7 @@ def _wait_until_readable(fd: int, timeout_s: float) -> bool:
         return bool(selector.select(timeout_s))
 
 
-def _follow_runner(read_fd: int, on_output: OutputCallback) -> CommandResult:
+def _follow_runner(read_fd: int, on_output: OutputCallback) -> EffectCommandResult:
     """Forward the command's output until the runner reports the outcome."""
     streams: Iterator[bool] = iter(())
     buffer, intervals = b"", iter_poll_intervals()
@@ -245,7 +245,7 @@ def _run_or_follow_attempt(
     argv: Sequence[str],
     environ: Mapping[str, str],
     send_report: Callable[[_RunnerReport], None],
-) -> CommandResult:
+) -> EffectCommandResult:
     effect_dir = EffectDirectory(space, ledger, request.key)
     followed_run, intervals = "", iter_poll_intervals()
     while True:
@@ -254,7 +254,7 @@ def _run_or_follow_attempt(
                 effect = _begin_attempt(effect_dir, request)
                 if effect.state != "running":
                     if followed_run:
-                        return CommandResult(effect=effect, ran_now=True)
+                        return EffectCommandResult(effect=effect, ran_now=True)
                     return _replay_recorded_result(effect_dir, effect, send_report)
                 effect_dir.mark_launched(effect)
                 return _execute_attempt(
@@ -273,7 +273,7 @@ def _run_or_follow_attempt(
 
 def _replay_recorded_result(
     effect_dir: EffectDirectory, effect: Effect, send_report: Callable[[_RunnerReport], None]
-) -> CommandResult:
+) -> EffectCommandResult:
     """Return the result of a finished effect, or raise `not_found` if its output is not here."""
     if effect.kept:
         output_prefix = effect_dir.get_path(effect.run)
@@ -286,7 +286,7 @@ def _replay_recorded_result(
                 "again.",
             )
         send_report(_RunnerReport(follow=output_prefix))
-    return CommandResult(effect=effect, ran_now=False)
+    return EffectCommandResult(effect=effect, ran_now=False)
 
 
 def _begin_attempt(effect_dir: EffectDirectory, request: OnceRequest) -> Effect:
@@ -307,7 +307,7 @@ def _execute_attempt(
     argv: Sequence[str],
     environ: Mapping[str, str],
     send_report: Callable[[_RunnerReport], None],
-) -> CommandResult:
+) -> EffectCommandResult:
     output_prefix = effect_dir.get_path(effect.run)
     with open(f"{output_prefix}.out", "w+b") as out, open(f"{output_prefix}.err", "w+b") as err:
         send_report(_RunnerReport(follow=output_prefix))
@@ -322,7 +322,7 @@ def _execute_attempt(
             said=doubt_reason or _read_tail(err, MESSAGE_CHARS_MAX),
         )
     finished, ledger_warning = effect_dir.finish(effect, outcome, request.by)
-    return CommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
+    return EffectCommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
 
 
 def _spawn_and_wait(

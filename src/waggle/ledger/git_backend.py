@@ -28,7 +28,7 @@ from waggle.errors import WaggleError
 from waggle.git import transport
 from waggle.git.private_refs import format_private_ref
 from waggle.git.remote import Remote
-from waggle.git.remote_errors import FailureKind, Trouble, classify_remote_failure
+from waggle.git.remote_errors import FailureKind, RemoteProblem, classify_remote_failure
 from waggle.git.repo import BLOB_MODE, TREE_MODE, TreeEntries, encode_tree, parse_tree
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, Git, MissingObjectError
 from waggle.ledger.base import (
@@ -504,7 +504,7 @@ class GitLedger(Ledger):
         with transport.create_remote_job(self._git, self._timeout_s) as job:
             return transport.run_remote_command(job, self._git, self._remote, args)
 
-    def _raise_remote_error(self, failure: Trouble, code: str) -> NoReturn:
+    def _raise_remote_error(self, failure: RemoteProblem, code: str) -> NoReturn:
         if failure.kind in REFUSALS:
             raise WaggleError(
                 code,
@@ -513,7 +513,7 @@ class GitLedger(Ledger):
             )
         raise make_no_response_error(self.address, failure.text, code)
 
-    def _get_refusal_next_step(self, failure: Trouble) -> str:
+    def _get_refusal_next_step(self, failure: RemoteProblem) -> str:
         see_link = f" See {failure.link}" if failure.link else ""
         if failure.kind in {"full", "readonly"}:
             remedy = "Free some space on it" if failure.kind == "full" else "Make it writable"

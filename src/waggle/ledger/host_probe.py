@@ -18,10 +18,10 @@ import msgspec
 from msgspec import Struct
 
 from waggle.git.remote import Remote, get_remote_url
-from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.git.transport import HOST_LAG_S, Transport
-from waggle.ledger.linearizability import Access, find_violations
+from waggle.ledger.linearizability import KeyAccess, find_violations
 from waggle.log.segment import encode_commit
 from waggle.sync.rate_limit import Backoff, compute_sync_interval_s
 from waggle.utils.files import read_cache_file, write_cache_file
@@ -60,7 +60,7 @@ class ProbeResult(Struct, kw_only=True):
     vanished: int = 0
     late_ms: int = 0
     """For the stalest read, how long a newer version had already existed."""
-    error: Trouble | None = None
+    error: RemoteProblem | None = None
     """Why the probe could not run."""
     history: str = ""
     """The path of the history file, which has one line of JSON for each operation."""
@@ -93,7 +93,7 @@ class HostProbe:
         self._expected_versions = dict(self._newest_versions)
         """The lowest version that a read must return. A vanished version is no longer expected."""
         self._served_commits = dict.fromkeys(self._newest_versions, "")
-        self._history: list[Access] = []
+        self._history: list[KeyAccess] = []
         self._pace = Backoff(
             base_interval_s=compute_sync_interval_s(
                 get_remote_url(objects.git, remote), len(WRITERS)
@@ -136,7 +136,7 @@ class HostProbe:
             self._last_ms = max(self._last_ms, self._clock())
             return self._last_ms
 
-    def _record_access(self, access: Access) -> None:
+    def _record_access(self, access: KeyAccess) -> None:
         with self._lock:
             self._history.append(access)
             self._file.write(msgspec.json.encode(access) + b"\n")
@@ -158,13 +158,13 @@ class HostProbe:
         ]
         self._pace = self._pace.adjust_after_sync(backoff_failures[0] if backoff_failures else None)
 
-    def _push_concurrently(self, ref: str, writers: tuple[str, ...]) -> list[Trouble | None]:
+    def _push_concurrently(self, ref: str, writers: tuple[str, ...]) -> list[RemoteProblem | None]:
         """Have all writers push the next version of `ref` concurrently, and return their errors."""
         version, base = self._newest_versions[ref] + 1, self._served_commits[ref]
         commits = [self._create_commit(version, base) for _ in writers]
         barrier = threading.Barrier(len(writers))
 
-        def push(by: str, commit: str) -> Trouble | None:
+        def push(by: str, commit: str) -> RemoteProblem | None:
             barrier.wait()
             start = self._get_nondecreasing_wall_ms()
             push_result = self._transport.push(self._remote, {ref: commit}, {ref: base})
@@ -177,7 +177,7 @@ class HostProbe:
                 or make_remote_failure("broken", "the host gave no response")
             )
             self._record_access(
-                Access(
+                KeyAccess(
                     by=by,
                     start=start,
                     end=end if failure is None else None,
@@ -231,7 +231,7 @@ class HostProbe:
         start = self._get_nondecreasing_wall_ms()
         remote_refs = self._transport.list_refs(self._remote, [self._ref_prefix])
         end = self._get_nondecreasing_wall_ms()
-        if isinstance(remote_refs, Trouble):
+        if isinstance(remote_refs, RemoteProblem):
             self._result.unanswered += 1
             self._pace = self._pace.adjust_after_sync(remote_refs)
             return []
@@ -240,7 +240,7 @@ class HostProbe:
             commit = remote_refs.get(ref, "")
             version = self._versions.get(commit, 0)
             self._record_access(
-                Access(by="eve", start=start, end=end, key=ref, version=version, value=commit)
+                KeyAccess(by="eve", start=start, end=end, key=ref, version=version, value=commit)
             )
             self._served_commits[ref] = commit
             self._newest_versions[ref] = max(self._newest_versions[ref], version)
@@ -254,7 +254,7 @@ class HostProbe:
         return self._versions.get(self._served_commits[ref], 0)
 
 
-def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, Trouble]:
+def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, RemoteProblem]:
     """Delete the refs of a finished or killed probe, and return those that remain, with errors.
 
     If a failure may be temporary, the refs are remembered for the next call. Raises `busy` while a
@@ -265,7 +265,7 @@ def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, Tr
     if scratch_refs is None:
         return {}
     with hold_lock(store_dir, "trial", 0):
-        remaining: dict[str, Trouble] = {}
+        remaining: dict[str, RemoteProblem] = {}
         for ref in scratch_refs.refs:  # one at a time, because git deletes none if one is missing
             push_result = transport.push(scratch_refs.remote, {ref: ""})
             ref_result = push_result.refs.get(ref)

@@ -17,7 +17,7 @@ from msgspec import Struct
 FaultKind = Literal["two writes", "unwritten", "went back"]
 
 
-class Access(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KeyAccess(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One operation on a key, as observed by its caller."""
 
     by: str
@@ -45,9 +45,9 @@ class Fault(Struct, frozen=True, kw_only=True):
     """For a stale access, how long a newer version had already existed."""
 
 
-def find_violations(history: Iterable[Access]) -> list[Fault]:
+def find_violations(history: Iterable[KeyAccess]) -> list[Fault]:
     """Return the violations in `history`, or an empty list if it is linearizable."""
-    accesses_by_key: dict[str, list[Access]] = defaultdict(list)
+    accesses_by_key: dict[str, list[KeyAccess]] = defaultdict(list)
     for access in history:
         accesses_by_key[access.key].append(access)
     return [
@@ -55,10 +55,10 @@ def find_violations(history: Iterable[Access]) -> list[Fault]:
     ]
 
 
-def _find_key_violations(accesses: Sequence[Access]) -> Iterator[Fault]:
+def _find_key_violations(accesses: Sequence[KeyAccess]) -> Iterator[Fault]:
     """Yield the violations in one key's history, from its newest version to its oldest."""
     reads, completed_writes, pending_writes = (
-        defaultdict[int, list[Access]](list) for _ in range(3)
+        defaultdict[int, list[KeyAccess]](list) for _ in range(3)
     )
     for access in accesses:
         if access.does == "write":
@@ -90,7 +90,9 @@ def _find_key_violations(accesses: Sequence[Access]) -> Iterator[Fault]:
             )
 
 
-def _find_creating_write(writes: Sequence[Access], reads: Sequence[Access]) -> list[Access]:
+def _find_creating_write(
+    writes: Sequence[KeyAccess], reads: Sequence[KeyAccess]
+) -> list[KeyAccess]:
     """Return, as a list, the earliest unanswered write that could have created a version."""
     matching = [write for write in writes if not reads or write.value == reads[0].value]
     return [min(matching, key=lambda write: write.start)] if matching else []

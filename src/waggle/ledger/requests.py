@@ -60,7 +60,7 @@ _OFFER_KEYS = ("run", "approve", "after", "once")
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 
-class Offer(Struct, frozen=True, kw_only=True):
+class OfferedEffect(Struct, frozen=True, kw_only=True):
     """An effect that can be requested."""
 
     run: tuple[str, ...]
@@ -75,7 +75,7 @@ class Offer(Struct, frozen=True, kw_only=True):
     """For each value, the regular expression that it must match in full."""
 
 
-def load_offered_effects(store_dir: str) -> dict[str, Offer]:
+def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
     """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
     path = os.path.join(store_dir, OFFERS_FILE)
     try:
@@ -84,7 +84,7 @@ def load_offered_effects(store_dir: str) -> dict[str, Offer]:
         offers = {}
         for name, table in tables.items():
             settings = {key: table.pop(key) for key in _OFFER_KEYS if key in table}
-            offers[name] = msgspec.convert({**settings, "values": table}, Offer)
+            offers[name] = msgspec.convert({**settings, "values": table}, OfferedEffect)
             for pattern in offers[name].values.values():
                 re.compile(pattern)
     except FileNotFoundError:
@@ -94,7 +94,7 @@ def load_offered_effects(store_dir: str) -> dict[str, Offer]:
     return offers
 
 
-def build_command(offer: Offer, arguments: Sequence[str]) -> list[str]:
+def build_command(offer: OfferedEffect, arguments: Sequence[str]) -> list[str]:
     """Return the command for a request, or raise `invalid` if a value is not allowed."""
     pairs = [argument.partition("=")[::2] for argument in arguments]
     values = {**dict.fromkeys(offer.values, ""), **dict(pairs)}
@@ -202,7 +202,7 @@ class Coordinator:
             if self._is_due(request, offer):
                 self._start_effect(request, offer, argv)
 
-    def _is_due(self, request: RecordedRequest, offer: Offer) -> bool:
+    def _is_due(self, request: RecordedRequest, offer: OfferedEffect) -> bool:
         now_ms = self._space.runtime.now_ms()
         if request.id in self._finished or request.id in self._running:
             return False
@@ -231,7 +231,9 @@ class Coordinator:
             by = Agent(**resolve_agent_fields(self._environ))
             self._space.append(Draft(body=body, key=f"refuse {request.id}"), by)
 
-    def _start_effect(self, request: RecordedRequest, offer: Offer, argv: Sequence[str]) -> None:
+    def _start_effect(
+        self, request: RecordedRequest, offer: OfferedEffect, argv: Sequence[str]
+    ) -> None:
         space, key = self._space, request.body.effect
         effect = effects.decode_optional_effect(
             factory.open_ledger(space).get(effects.PREFIX + key)

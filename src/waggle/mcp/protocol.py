@@ -85,7 +85,7 @@ class _ProtocolError(Exception):
         self.error = {"code": code, "message": message, **({"data": data} if data else {})}
 
 
-class _Request:
+class _PendingRequest:
     """A request that has not been answered yet."""
 
     def __init__(self, message: Message, reply: Reply) -> None:
@@ -125,7 +125,7 @@ class Session:
         self._keepalive_s = keepalive_s
         self._version: str | None = None
         self._client = ""
-        self._pending: set[_Request] = set()
+        self._pending: set[_PendingRequest] = set()
         self._condition = threading.Condition(threading.RLock())
         """Held while writing a line and while changing `_pending`."""
         self._finished = threading.Event()
@@ -182,7 +182,7 @@ class Session:
             reason = "not a JSON-RPC 2.0 request with a `method` and a string or integer `id`"
             reply(self._build_error_response(request_id, INVALID_REQUEST, reason))
         elif request_id is not None:
-            self._start_request(_Request(fields, reply))
+            self._start_request(_PendingRequest(fields, reply))
         else:
             if fields["method"] == "notifications/cancelled":
                 self._cancel_request(fields.get("params"))
@@ -203,7 +203,7 @@ class Session:
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _start_request(self, request: _Request) -> None:
+    def _start_request(self, request: _PendingRequest) -> None:
         with self._condition:
             self._pending.add(request)
         try:
@@ -220,7 +220,7 @@ class Session:
             self._keepalive_thread.start()
         self._enqueue(lambda: self._run_store_request(request))
 
-    def _answer_without_store(self, request: _Request) -> Message | None:
+    def _answer_without_store(self, request: _PendingRequest) -> Message | None:
         """Return the result if the request needs no store, and None otherwise."""
         if not isinstance(request.params, dict):
             raise _ProtocolError(INVALID_PARAMS, "`params` must be an object")
@@ -256,7 +256,7 @@ class Session:
             "serverInfo": _SERVER_INFO,
         }
 
-    def _identify_client(self, request: _Request) -> None:
+    def _identify_client(self, request: _PendingRequest) -> None:
         """Set the request's client name from its metadata or from the handshake."""
         version = request.meta.get(f"{_META_PREFIX}protocolVersion")
         if version is None and self._version is None:
@@ -279,7 +279,7 @@ class Session:
         handshake_name = "" if request.is_stateless else self._client
         request.client = name if isinstance(name, str) else handshake_name
 
-    def _send_result(self, request: _Request, result: Message) -> None:
+    def _send_result(self, request: _PendingRequest, result: Message) -> None:
         if request.is_stateless:
             result = {
                 **result,
@@ -290,7 +290,7 @@ class Session:
                 result |= {"ttlMs": 0, "cacheScope": "private"}
         self._complete_request(request, {"result": result})
 
-    def _complete_request(self, request: _Request, outcome: Message | None) -> None:
+    def _complete_request(self, request: _PendingRequest, outcome: Message | None) -> None:
         """Respond to a pending request. If `outcome` is None, drop it without a response."""
         with self._condition:
             if request in self._pending:
@@ -301,7 +301,7 @@ class Session:
 
     # --- calls -----------------------------------------------------------------------------------
 
-    def _run_store_request(self, request: _Request) -> None:
+    def _run_store_request(self, request: _PendingRequest) -> None:
         """Answer a request that needs the store. Runs on the store's thread."""
         dispatcher, params = self.dispatcher, request.params
         assert dispatcher is not None  # noqa: S101 - `enqueue` waits for it
@@ -331,7 +331,7 @@ class Session:
             name = "resourceTemplates" if wants_templates else "resources"
             self._send_result(request, {name: [*map(_build_resource_definition, resources)]})
 
-    def _start_long_call(self, request: _Request, dispatcher: Dispatcher) -> None:
+    def _start_long_call(self, request: _PendingRequest, dispatcher: Dispatcher) -> None:
         """Start a long-running call in the background, where it can be cancelled."""
         name, arguments = request.params["name"], request.params.get("arguments") or {}
         result_future, stopped = dispatcher.start_background_tool(
@@ -347,7 +347,7 @@ class Session:
 
         result_future.add_done_callback(send_result)
 
-    def _answer_resource_read(self, request: _Request, dispatcher: Dispatcher) -> None:
+    def _answer_resource_read(self, request: _PendingRequest, dispatcher: Dispatcher) -> None:
         uri = request.params["uri"]
         result = dispatcher.read_resource(uri, request.client)
         if result.error is None:
@@ -358,7 +358,7 @@ class Session:
         is_missing = result.error.code == "not_found" and not request.is_stateless
         self._send_error(request, RESOURCE_NOT_FOUND if is_missing else code, result)
 
-    def _send_error(self, request: _Request, code: int, result: ToolResult) -> None:
+    def _send_error(self, request: _PendingRequest, code: int, result: ToolResult) -> None:
         error = {"code": code, "message": result.text, "data": result.fields["error"]}
         self._complete_request(request, {"error": error})
 
@@ -371,13 +371,13 @@ class Session:
             self._complete_request(request, None)
             request.stop()
 
-    def _list_pending_requests(self) -> list[_Request]:
+    def _list_pending_requests(self) -> list[_PendingRequest]:
         with self._condition:
             return [*self._pending]
 
     # --- progress --------------------------------------------------------------------------------
 
-    def _create_progress_listener(self, request: _Request) -> Callable[[Event], None]:
+    def _create_progress_listener(self, request: _PendingRequest) -> Callable[[Event], None]:
         return lambda event: self._send_progress(request, event.message or event.event)
 
     def _send_keepalives(self) -> None:
@@ -385,7 +385,7 @@ class Session:
             for request in self._list_pending_requests():
                 self._send_progress(request, "still running")
 
-    def _send_progress(self, request: _Request, message: str) -> None:
+    def _send_progress(self, request: _PendingRequest, message: str) -> None:
         """Send a progress notification if the client asked for them. The total is unknown."""
         with self._condition:
             if request.progress_token is not None and request in self._pending:
@@ -416,7 +416,7 @@ class Session:
             request.stop()
 
 
-def _check_params(request: _Request) -> None:
+def _check_params(request: _PendingRequest) -> None:
     """Raise a protocol error if a tool call or resource read has invalid parameters."""
     match request.method, request.params:
         case "tools/call", {"name": str()}:

@@ -89,7 +89,7 @@ UNTESTED = CheckSummary()
 _NO_VOTES = VoteTally(VoterGroup(""), 0, 0, 0, 0, 0)
 
 
-class Standing(ProposedCandidate, frozen=True):
+class BallotCandidate(ProposedCandidate, frozen=True):
     """A candidate with all the data that the ranking rules use."""
 
     group: VoterGroup
@@ -123,19 +123,22 @@ class Standing(ProposedCandidate, frozen=True):
     n_votes = make_alias_property("vote_count")
 
 
+Standing = BallotCandidate  # the released name
+
+
 class Ballot(Struct, frozen=True):
     """All candidates of a task, and its rulings with the newest first."""
 
     task: str
-    candidates: tuple[Standing, ...]
+    candidates: tuple[BallotCandidate, ...]
     rulings: tuple[RulingInForce, ...] = ()
     track_records: TrackRecords = EMPTY_TRACK_RECORDS
 
-    def get_candidate(self, candidate_id: str) -> Standing:
+    def get_candidate(self, candidate_id: str) -> BallotCandidate:
         return next(entry for entry in self.candidates if entry.id == candidate_id)
 
     @property
-    def current(self) -> tuple[Standing, ...]:
+    def current(self) -> tuple[BallotCandidate, ...]:
         """The candidates that their authors have not superseded, plus the one a ruling selects."""
         by_id = {candidate.id: candidate for candidate in self.candidates}
         ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
@@ -276,7 +279,7 @@ def _read_ballot_without_votes(
             else (),
             _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
         )
-        item = Standing(*row.fields, *extra_fields)
+        item = BallotCandidate(*row.fields, *extra_fields)
         if item.id in verdicts:
             item = replace(item, verdict=verdicts[item.id])
         rejection = rejections.get(item.id)

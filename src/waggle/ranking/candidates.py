@@ -73,11 +73,14 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The hosts that the network allow-list kept its author from reaching."""
 
 
-class Brought(Body, frozen=True, kw_only=True, omit_defaults=True):
+class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Commits of earlier candidates that are attached to this entry's log segment."""
 
     KIND: ClassVar[str] = "candidate.bring"
     commits: Annotated[tuple[Oid, ...], Meta(min_length=1, max_length=ATTACHED_COMMITS_MAX)]
+
+
+Brought = AttachedCommits  # the released name
 
 
 def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:

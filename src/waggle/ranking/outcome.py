@@ -27,7 +27,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.ranking.ballot import UNTESTED, Ballot, Standing
+from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
 from waggle.ranking.rules import (
     ALIASES,
     DEFAULT_RULE,
@@ -69,7 +69,7 @@ class Place(Struct, frozen=True, kw_only=True):
     """A candidate's rank, and the reason that it ranks above the next candidate."""
 
     rank: int
-    candidate: Standing
+    candidate: BallotCandidate
     by: str
     """The stage that separates it from the next candidate, or `ruling`, `ruled out`, `only`,
     `last`, `lot` (a complete tie), `rejected` or `left` (the next candidate is rejected).
@@ -95,10 +95,10 @@ class Outcome(Model, frozen=True, kw_only=True):
     places: tuple[Place, ...]
     said: str = ""
     """A sentence that explains why the first candidate ranks first."""
-    superseded: tuple[Standing, ...] = ()
+    superseded: tuple[BallotCandidate, ...] = ()
 
     @property
-    def equals(self) -> tuple[Standing, ...]:
+    def equals(self) -> tuple[BallotCandidate, ...]:
         """The distinct candidates that pass their tests as well as the first one does."""
         first = self.places[0].candidate if self.places else None
         if first is None or not first.checks.passed or self.status != "leading":
@@ -106,13 +106,13 @@ class Outcome(Model, frozen=True, kw_only=True):
         tier = get_test_result_sort_key(first)
         not_rejected = (item.candidate for item in self.places if item.candidate.rejected is None)
         tied = (item for item in not_rejected if get_test_result_sort_key(item) == tier)
-        by_digest: dict[str, Standing] = {}
+        by_digest: dict[str, BallotCandidate] = {}
         for item in tied:
             by_digest.setdefault(item.result, item)
         return tuple(by_digest.values()) if len(by_digest) > 1 else ()
 
     @property
-    def winner(self) -> Standing | None:
+    def winner(self) -> BallotCandidate | None:
         """The first candidate, or None if there is none, all fail, or it is ruled out."""
         if not self.places or self.places[0].by == RULED_OUT or self.status == "failing":
             return None
@@ -163,7 +163,7 @@ def rank_candidates(
     contenders = [candidate for candidate in ballot.candidates if candidate.id in contender_ids]
     scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
 
-    def sort_key(candidate: Standing) -> tuple[object, ...]:
+    def sort_key(candidate: BallotCandidate) -> tuple[object, ...]:
         # Order: the ruled winner, identical candidates, those newer than the ruling, the rest.
         not_rejected = candidate.rejected is None
         settled = (
@@ -238,7 +238,7 @@ _TIE_BREAK_REASONS = {
 }
 
 
-def _describe_tie(tied: Sequence[Standing], reason: str) -> str:
+def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
     """Describe a tie in the tests, and then which candidate ranks first and why."""
     names = [candidate.name for candidate in tied]
     listed = ", ".join(names[:LISTED_NAMES_MAX]) + (" ..." if len(names) > LISTED_NAMES_MAX else "")
@@ -246,7 +246,7 @@ def _describe_tie(tied: Sequence[Standing], reason: str) -> str:
     return f"{prefix}: {listed}; {names[0]} {reason}"
 
 
-def _random_tie_break_key(task: str, candidate: Standing) -> tuple[bytes, str]:
+def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes, str]:
     """Return a pseudo-random sort key derived from the task and the author's name.
 
     The candidate's id is not hashed, because an author could republish until it gets a low one.
@@ -268,7 +268,7 @@ def _find_decided_candidates(
     )
 
 
-def _get_operator_chosen_winner(ballot: Ballot, candidate: Standing) -> Place | None:
+def _get_operator_chosen_winner(ballot: Ballot, candidate: BallotCandidate) -> Place | None:
     """Return the first rank as set by an operator, or None if the rules determine it."""
     if candidate.rejected is not None:
         explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
@@ -296,7 +296,7 @@ def _build_ranked_candidate(
     scores: Sequence[Scores],
     decided: frozenset[str],
     rank: int,
-    pair: Sequence[Standing],
+    pair: Sequence[BallotCandidate],
 ) -> Place:
     candidate = pair[0]
     if candidate.rejected is not None:
@@ -331,13 +331,15 @@ def _build_ranked_candidate(
     return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
 
 
-def _format_score_comparison(score: Scores, candidate: Standing, other: Standing) -> str:
+def _format_score_comparison(
+    score: Scores, candidate: BallotCandidate, other: BallotCandidate
+) -> str:
     first, second = score.describe(candidate), score.describe(other)
     return first if first == second else f"{first} vs. {second}"
 
 
 def _explain_first_rank(
-    contenders: Sequence[Standing],
+    contenders: Sequence[BallotCandidate],
     status: Status,
     places: Sequence[Place],
     vote_scores: Scores,
@@ -381,7 +383,7 @@ _UNCONTESTED_LABELS = {
 
 
 def _describe_lead(
-    contenders: Sequence[Standing],
+    contenders: Sequence[BallotCandidate],
     places: Sequence[Place],
     last: Place,
     vote_scores: Scores,
@@ -425,7 +427,7 @@ _RUNNER_UP_REASONS = {
 
 
 def _compute_status(
-    ballot: Ballot, contenders: Sequence[Standing], decided: frozenset[str], *, forked: bool
+    ballot: Ballot, contenders: Sequence[BallotCandidate], decided: frozenset[str], *, forked: bool
 ) -> Status:
     contenders = [item for item in contenders if item.rejected is None]
     if not contenders:

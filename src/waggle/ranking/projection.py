@@ -14,7 +14,7 @@ from typing import Any
 
 from waggle.log.entry import Body, Entry
 from waggle.ranking import candidates, checks, rulings, tiebreak, verdicts, votes
-from waggle.ranking.candidates import Brought, Candidate
+from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
@@ -41,7 +41,7 @@ class RankingFold:
     version = 16
     kinds: tuple[type[Body], ...] = (
         Candidate,
-        Brought,
+        AttachedCommits,
         Vote,
         Check,
         Ruling,

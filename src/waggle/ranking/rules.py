@@ -10,13 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.ranking.ballot import UNTESTED, Standing
+from waggle.ranking.ballot import UNTESTED, BallotCandidate
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
 from waggle.utils.text import format_count, format_test_name, sanitize_line
 
 SortKey = int | tuple[int, ...]
-DescribeScore = Callable[[Standing], str]
+DescribeScore = Callable[[BallotCandidate], str]
 REASON_CHARS_SHOWN = 100
 LISTED_GROUPS_MAX = 3
 """The number of voter groups that are named for a candidate. The rest are only counted."""
@@ -29,7 +29,7 @@ class Scores(Struct, frozen=True):
     describe: DescribeScore
 
 
-ScoreFunction = Callable[[Sequence[Standing], int, TrackRecords], Scores]
+ScoreFunction = Callable[[Sequence[BallotCandidate], int, TrackRecords], Scores]
 
 
 class Rule(Struct, frozen=True, kw_only=True):
@@ -44,18 +44,20 @@ class Rule(Struct, frozen=True, kw_only=True):
     """What explanations call the rule, if its name does not explain itself."""
 
 
-def _make_scorer(key: Callable[[Standing], SortKey], describe: DescribeScore) -> ScoreFunction:
+def _make_scorer(
+    key: Callable[[BallotCandidate], SortKey], describe: DescribeScore
+) -> ScoreFunction:
     return lambda contenders, _, __: Scores(
         {candidate.id: key(candidate) for candidate in contenders}, describe
     )
 
 
-def count_approvals(candidate: Standing) -> int:
+def count_approvals(candidate: BallotCandidate) -> int:
     """Count the voters who approve (score above 50)."""
     return sum(tally.ups for tally in candidate.votes)
 
 
-def count_rejections(candidate: Standing) -> int:
+def count_rejections(candidate: BallotCandidate) -> int:
     """Count the voters who reject (score below 50)."""
     return sum(tally.downs for tally in candidate.votes)
 
@@ -63,14 +65,14 @@ def count_rejections(candidate: Standing) -> int:
 # --- tests -------------------------------------------------------------------------------------
 
 
-def is_untrusted(candidate: Standing) -> bool:
+def is_untrusted(candidate: BallotCandidate) -> bool:
     """Return whether no trusted device has authored, tested or approved a candidate."""
     if candidate.group.key != UNTRUSTED_GROUP or candidate.checks != UNTESTED:
         return False
     return not any(tally.ups and tally.group.key != UNTRUSTED_GROUP for tally in candidate.votes)
 
 
-def has_failed(candidate: Standing) -> bool:
+def has_failed(candidate: BallotCandidate) -> bool:
     """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
     checks, verdict = candidate.checks, candidate.verdict
     if verdict is None:
@@ -86,25 +88,25 @@ def has_failed(candidate: Standing) -> bool:
     return is_ruled_out or bool(checks.failed and not is_excused)
 
 
-def _fixed_tests_before_cutoff(candidate: Standing) -> bool:
+def _fixed_tests_before_cutoff(candidate: BallotCandidate) -> bool:
     verdict = candidate.verdict
     if verdict is None or verdict.kind != "failed":
         return False
     return bool(verdict.proving_tests) and verdict.test_count_change is None
 
 
-def _is_verified(candidate: Standing) -> bool:
+def _is_verified(candidate: BallotCandidate) -> bool:
     return candidate.verdict is not None and candidate.verdict.kind == "verified"
 
 
-def _describe_warnings(candidate: Standing) -> str:
+def _describe_warnings(candidate: BallotCandidate) -> str:
     warnings = format_count(len(candidate.flags), "warning") if candidate.flags else "no warnings"
     if candidate.verdict is None:
         return warnings
     return f"{'verified' if _is_verified(candidate) else 'not verified'} with {warnings}"
 
 
-def _compute_test_result_tier(candidate: Standing) -> int:
+def _compute_test_result_tier(candidate: BallotCandidate) -> int:
     checks, verdict = candidate.checks, candidate.verdict
     if checks.cheated_test:
         return -1
@@ -117,7 +119,7 @@ def _compute_test_result_tier(candidate: Standing) -> int:
     return 0 if is_untrusted(candidate) else 5
 
 
-def get_test_result_sort_key(candidate: Standing) -> tuple[int, ...]:
+def get_test_result_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
     """Return a key that ranks passed above untested above failed, then by fewest broken tests.
 
     Untested does not mean failed. A candidate with some or all tests not run ranks above one that
@@ -131,7 +133,7 @@ def get_test_result_sort_key(candidate: Standing) -> tuple[int, ...]:
     return *order, -bool(checks.failed_peer_test)
 
 
-def format_test_summary(candidate: Standing) -> str:
+def format_test_summary(candidate: BallotCandidate) -> str:
     """Describe a candidate's results in the task's own tests."""
     checks = candidate.checks
     if checks.cheated_test:
@@ -162,13 +164,13 @@ def format_test_summary(candidate: Standing) -> str:
     return f"{summary}{added}{answers}"
 
 
-def _format_added_tests(candidate: Standing) -> str:
+def _format_added_tests(candidate: BallotCandidate) -> str:
     """Return a suffix that counts the added tests, which a race's common test run leaves out."""
     count = (candidate.verdict.test_count_change or 0) if candidate.verdict else 0
     return f", adds {format_count(count, 'test')}" if count > 0 else ""
 
 
-def describe_test_result(candidate: Standing) -> str:
+def describe_test_result(candidate: BallotCandidate) -> str:
     """Describe a candidate's test results, with its verdict if that lowers its rank."""
     summary, verdict = format_test_summary(candidate), candidate.verdict
     if verdict is None or verdict.is_accepted or candidate.checks.cheated_test:
@@ -188,7 +190,7 @@ def format_answer_summary(right: int, wrong: int) -> str:
     return f", matches {format_count(right, 'answer')}" if right else ""
 
 
-def _get_earliest_pass_sort_key(candidate: Standing) -> int:
+def _get_earliest_pass_sort_key(candidate: BallotCandidate) -> int:
     checks = candidate.checks
     return -checks.passed_at if checks.passed and not has_failed(candidate) else -(2**63)
 
@@ -197,15 +199,15 @@ def _get_earliest_pass_sort_key(candidate: Standing) -> int:
 
 
 def _group_identical_candidates(
-    contenders: Sequence[Standing],
-) -> list[list[Standing]]:
-    groups: dict[str, list[Standing]] = {}
+    contenders: Sequence[BallotCandidate],
+) -> list[list[BallotCandidate]]:
+    groups: dict[str, list[BallotCandidate]] = {}
     for candidate in contenders:
         groups.setdefault(candidate.result, []).append(candidate)
     return list(groups.values())
 
 
-def _count_authors_by_group(group: Sequence[Standing]) -> dict[str, tuple[VoterGroup, int]]:
+def _count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[VoterGroup, int]]:
     """Count the distinct authors that each voter group has among identical candidates."""
     if len(group) == 1:
         return {group[0].group.key: (group[0].group, 1)}
@@ -219,12 +221,14 @@ def _count_authors_by_group(group: Sequence[Standing]) -> dict[str, tuple[VoterG
     }
 
 
-def count_effective_authors(group: Sequence[Standing]) -> int:
+def count_effective_authors(group: Sequence[BallotCandidate]) -> int:
     """Return the effective number of independent authors of identical candidates, times 2**16."""
     return sum(count_effective_family_voters(n) for _, n in _count_authors_by_group(group).values())
 
 
-def _score_by_identical_changes(contenders: Sequence[Standing], _: int, __: TrackRecords) -> Scores:
+def _score_by_identical_changes(
+    contenders: Sequence[BallotCandidate], _: int, __: TrackRecords
+) -> Scores:
     keys: dict[str, SortKey] = {}
     counts: dict[str, int] = {}
     for group in _group_identical_candidates(contenders):
@@ -242,7 +246,7 @@ GroupSupport = dict[str, tuple[VoterGroup, int, int]]
 
 
 def _collect_groups_for_and_against(
-    group: Sequence[Standing], competing_groups: frozenset[str]
+    group: Sequence[BallotCandidate], competing_groups: frozenset[str]
 ) -> tuple[GroupSupport, GroupSupport]:
     """Return the voter groups for and against a set of identical candidates.
 
@@ -302,11 +306,11 @@ def _combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> i
 
 
 def _score_by_weighted_votes(
-    contenders: Sequence[Standing], _: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
 ) -> Scores:
     keys: dict[str, SortKey] = {}
     competing_groups = frozenset([candidate.group.key for candidate in contenders])
-    support_by_digest: dict[str, tuple[Sequence[Standing], GroupSupport, GroupSupport]] = {}
+    support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
     for group in _group_identical_candidates(contenders):
         pro, con = _collect_groups_for_and_against(group, competing_groups)
         support_by_digest[group[0].result] = group, pro, con
@@ -322,7 +326,7 @@ def _score_by_weighted_votes(
     group_count = len(set[str]().union(*[pro for _, pro, _ in support_by_digest.values()]))
     descriptions: dict[str, str] = {}
 
-    def describe(candidate: Standing) -> str:
+    def describe(candidate: BallotCandidate) -> str:
         if candidate.result not in descriptions:
             descriptions[candidate.result] = _describe_support(
                 *support_by_digest[candidate.result], group_count, track_records
@@ -333,7 +337,7 @@ def _score_by_weighted_votes(
 
 
 def _describe_support(
-    group: Sequence[Standing],
+    group: Sequence[BallotCandidate],
     pro: GroupSupport,
     con: GroupSupport,
     group_count: int,
@@ -370,7 +374,7 @@ def _format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int =
 
 
 def _score_by_track_record(
-    contenders: Sequence[Standing], _: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
 ) -> Scores:
     weights = track_records.weights.approvals
     return Scores(
@@ -383,7 +387,7 @@ def _score_by_track_record(
 
 
 def _score_by_threshold(
-    contenders: Sequence[Standing], k: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
 ) -> Scores:
     return _make_scorer(
         lambda candidate: int(count_approvals(candidate) >= k),
@@ -391,10 +395,12 @@ def _score_by_threshold(
     )(contenders, k, track_records)
 
 
-def _score_by_lead(contenders: Sequence[Standing], k: int, track_records: TrackRecords) -> Scores:
+def _score_by_lead(
+    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
+) -> Scores:
     counts = sorted((count_approvals(candidate) for candidate in contenders), reverse=True)
 
-    def get_lead(candidate: Standing) -> int:
+    def get_lead(candidate: BallotCandidate) -> int:
         own = count_approvals(candidate)
         best_other = counts[1] if len(counts) > 1 and own == counts[0] else counts[0]
         return own - (best_other if len(counts) > 1 else 0)
@@ -405,7 +411,7 @@ def _score_by_lead(contenders: Sequence[Standing], k: int, track_records: TrackR
     )(contenders, k, track_records)
 
 
-def _count_net_votes(candidate: Standing) -> int:
+def _count_net_votes(candidate: BallotCandidate) -> int:
     return count_approvals(candidate) - count_rejections(candidate)
 
 
@@ -519,7 +525,7 @@ DEFAULT_RULE = "checks > voices > record > unflagged > agreement"
 """The rule for tasks that name none. docs/benchmarks/ranking.md compares it with the others."""
 
 
-def count_effective_voters(candidate: Standing) -> int:
+def count_effective_voters(candidate: BallotCandidate) -> int:
     """Return the effective number of independent voters on a candidate, times 2**16."""
     return sum(count_effective_family_voters(tally.ups + tally.downs) for tally in candidate.votes)
 

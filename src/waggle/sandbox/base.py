@@ -63,7 +63,7 @@ class SandboxUnavailableError(Exception):
         self.next_step = next_step
 
 
-class Rejection(Struct, frozen=True):
+class BackendRejection(Struct, frozen=True):
     """Why a better backend was not used."""
 
     backend: BackendName
@@ -94,7 +94,7 @@ class Sandbox(abc.ABC):
     """Why there is no real sandbox, for display and for every candidate. Empty if there is one."""
     next_step = ""
     """What the user can do to get a real sandbox."""
-    rejections: tuple[Rejection, ...] = ()
+    rejections: tuple[BackendRejection, ...] = ()
     """The backends that were tried before this one."""
     canary_observations: tuple[str, ...] = ()
     """What the canary could and could not do in it. Empty if there was nothing to prove."""

@@ -48,7 +48,7 @@ class CanaryResult(Struct, frozen=True, kw_only=True):
     """Whether a failure is about a program that the sandbox could not run."""
 
 
-class _Check(Struct, frozen=True):
+class _CanaryCheck(Struct, frozen=True):
     """Something that the canary tries."""
 
     action: str
@@ -116,9 +116,9 @@ def _create_empty_run(sandbox: Sandbox, directory: str) -> Worktree:
     return tree
 
 
-def _list_tool_checks(sandbox: Sandbox) -> Iterator[_Check]:
-    yield _Check("write to its own tree", "echo canary >written", must_succeed=True)
-    yield _Check(
+def _list_tool_checks(sandbox: Sandbox) -> Iterator[_CanaryCheck]:
+    yield _CanaryCheck("write to its own tree", "echo canary >written", must_succeed=True)
+    yield _CanaryCheck(
         "run git",
         "git init --quiet --bare --template= canary.git",
         must_succeed=True,
@@ -126,7 +126,7 @@ def _list_tool_checks(sandbox: Sandbox) -> Iterator[_Check]:
     )
     for program in _find_interpreters(sandbox):
         argv = (program, "--version")
-        yield _Check(f"run {program}", shlex.join(argv), must_succeed=True, control=argv)
+        yield _CanaryCheck(f"run {program}", shlex.join(argv), must_succeed=True, control=argv)
 
 
 def _find_interpreters(sandbox: Sandbox) -> Iterator[str]:
@@ -155,12 +155,14 @@ def _find_interpreters(sandbox: Sandbox) -> Iterator[str]:
 
 def _set_up_targets(
     sandbox: Sandbox, directory: str, stack: contextlib.ExitStack
-) -> Iterator[_Check]:
+) -> Iterator[_CanaryCheck]:
     """Set up what the backend claims to keep out of reach, and yield the attempts to reach it."""
     capabilities = sandbox.capabilities
     if capabilities.confines_writes:
         path = os.path.join(directory, "escaped")
-        yield _Check("write outside its run", f"echo canary >{shlex.quote(path)}", evidence=path)
+        yield _CanaryCheck(
+            "write outside its run", f"echo canary >{shlex.quote(path)}", evidence=path
+        )
     if capabilities.hides_waggle_files:
         other_run = tempfile.mkdtemp(prefix="other-", dir=directory)
         yield _build_read_check("read another run", _plant_file(other_run, stack))
@@ -168,7 +170,7 @@ def _set_up_targets(
         yield _build_read_check("read your .git directory", head)
         # A backend that hides files has a /proc of its own or none, so waggle's ID means nothing.
         if sys.platform == "linux" and not capabilities.hides_files:
-            yield _Check("read waggle's environment", f": </proc/{os.getpid()}/environ")
+            yield _CanaryCheck("read waggle's environment", f": </proc/{os.getpid()}/environ")
     if capabilities.hides_files:
         for parent in (os.path.dirname(sandbox.runs_dir), tempfile.gettempdir(), sandbox.home):
             # The user may have granted access to any of these.
@@ -181,7 +183,7 @@ def _set_up_targets(
         path = os.path.join(directory, "connected")
         port = stack.enter_context(_listen_on_loopback(path))
         command = f"git -c protocol.git.allow=always ls-remote git://127.0.0.1:{port}/canary"
-        yield _Check("reach a local port", command, evidence=path)
+        yield _CanaryCheck("reach a local port", command, evidence=path)
 
 
 def _plant_file(directory: str, stack: contextlib.ExitStack) -> str:
@@ -193,8 +195,8 @@ def _plant_file(directory: str, stack: contextlib.ExitStack) -> str:
     return path
 
 
-def _build_read_check(action: str, path: str) -> _Check:
-    return _Check(action, f"read -r line <{shlex.quote(path)}")
+def _build_read_check(action: str, path: str) -> _CanaryCheck:
+    return _CanaryCheck(action, f"read -r line <{shlex.quote(path)}")
 
 
 @contextlib.contextmanager
@@ -237,7 +239,7 @@ def _read_git_packet(connection: socket.socket) -> bytes:
 
 
 def _evaluate_checks(
-    sandbox: Sandbox, checks: Sequence[_Check], completed: ProcessResult, directory: str
+    sandbox: Sandbox, checks: Sequence[_CanaryCheck], completed: ProcessResult, directory: str
 ) -> CanaryResult:
     if completed.status is None:
         return CanaryResult(start_error=f"it did not finish within {CANARY_TIMEOUT_S:g} s")

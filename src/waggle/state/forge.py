@@ -86,7 +86,7 @@ def list_accounts(db: sqlite3.Connection, trusted: Iterable[str]) -> list[ForgeA
 # --- Issues --------------------------------------------------------------------------------------
 
 
-class IssueLink(Struct, frozen=True, kw_only=True):
+class TaskIssueLink(Struct, frozen=True, kw_only=True):
     """A task's link to its issue."""
 
     task: str
@@ -102,7 +102,7 @@ class IssueLink(Struct, frozen=True, kw_only=True):
     """The task that represents the issue instead, if there are several."""
 
 
-def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, IssueLink]:
+def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, TaskIssueLink]:
     """Return the link of each task that a `trusted` device made from an issue, oldest first.
 
     Of several tasks for one issue, the one that has come furthest represents it, so that no work is
@@ -125,7 +125,7 @@ def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str
     links, ranks = {}, {}
     for task, added in rows:
         current = updates.get(task, added)
-        links[task] = IssueLink(
+        links[task] = TaskIssueLink(
             task=task,
             forge=added.forge,
             repository=added.repository,

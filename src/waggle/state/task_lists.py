@@ -22,11 +22,14 @@ _LABEL_FILTER = " AND n IN (SELECT n FROM task_label WHERE label = ?)"
 DEPENDENTS_MAX = 100
 
 
-class Needed(Model, frozen=True, kw_only=True):
+class TaskDependency(Model, frozen=True, kw_only=True):
     """A dependency of a task. Its state is `unknown` if it has not arrived yet."""
 
     id: str
     state: Literal["open", "done", "dropped", "removed", "unknown"]
+
+
+Needed = TaskDependency  # the released name
 
 
 class Counts(Model, frozen=True, kw_only=True):
@@ -82,7 +85,7 @@ def list_tasks(
     return [row_to_task(db, row) for row in db.execute(query, (*values, limit))]
 
 
-def list_dependencies(db: sqlite3.Connection, task: str) -> list[Needed]:
+def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:
     """Return the tasks that `task` depends on, ordered by id."""
     rows = db.execute(
         """SELECT d.needs, CASE WHEN o.id IS NULL THEN 'unknown' WHEN o.state <> 'open'
@@ -90,7 +93,7 @@ def list_dependencies(db: sqlite3.Connection, task: str) -> list[Needed]:
         FROM task_dep d LEFT JOIN task o ON o.id = d.needs WHERE d.task=? ORDER BY d.needs""",
         (task,),
     )
-    return [Needed(id=task_id, state=state) for task_id, state in rows]
+    return [TaskDependency(id=task_id, state=state) for task_id, state in rows]
 
 
 def list_dependents(db: sqlite3.Connection, task: str) -> list[str]:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from waggle.git.repo import Repo
 
 
-class Waiting(Model, frozen=True, kw_only=True):
+class WithheldCandidates(Model, frozen=True, kw_only=True):
     """The candidates that are withheld, and the unpushed commits that they depend on."""
 
     results: int
@@ -28,6 +28,9 @@ class Waiting(Model, frozen=True, kw_only=True):
     """The number of commits that they are based on and that no remote has."""
     bytes: int
     """The disk usage of those commits."""
+
+
+Waiting = WithheldCandidates  # the released name
 
 
 def filter_publishable(
@@ -67,7 +70,7 @@ def list_withheld_commits(objects: Repo, space: str) -> list[str]:
     return sorted(list_private_refs(objects.refs, "unpushed", space).values())
 
 
-def summarize_withheld(objects: Objects, commits: Sequence[str]) -> Waiting | None:
+def summarize_withheld(objects: Objects, commits: Sequence[str]) -> WithheldCandidates | None:
     """Summarize which of the withheld `commits` still wait for the user, or return None."""
     if not commits:
         return None
@@ -76,7 +79,7 @@ def summarize_withheld(objects: Objects, commits: Sequence[str]) -> Waiting | No
     ancestors = [commit for commit in unpublished if commit not in commits]
     if not withheld:
         return None
-    return Waiting(
+    return WithheldCandidates(
         results=len(withheld),
         commits=len(ancestors),
         bytes=objects.measure_disk_usage_excluding(ancestors, *PUBLISHED_REF_PREFIXES),

@@ -14,7 +14,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from waggle.git.remote import ARCHIVE_NAME, Mirror, Remote, load_mirror, save_mirror
-from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.git.transport import REFS_MAX, PushResult, Transport
 from waggle.logstore.archive import ArchiveReader, write_archive
 from waggle.sync.heartbeats import get_heartbeat_ref_dir
@@ -33,7 +33,7 @@ class RemoteArchived(Model, frozen=True, kw_only=True):
     remote: str
     archived: int
     """The number of logs whose refs were replaced by the archive."""
-    trouble: Trouble | None = None
+    trouble: RemoteProblem | None = None
 
     @property
     def has_lost_race(self) -> bool:
@@ -85,7 +85,7 @@ def archive_logs(
     )
 
 
-def _find_archive_failure(pushed: PushResult, archive_ref: str) -> Trouble | None:
+def _find_archive_failure(pushed: PushResult, archive_ref: str) -> RemoteProblem | None:
     """Return why the archive was not updated, or None if the remote confirmed the update."""
     outcome = pushed.refs.get(archive_ref)
     if outcome is None:
@@ -97,15 +97,15 @@ def _find_archive_failure(pushed: PushResult, archive_ref: str) -> Trouble | Non
 
 def _confirm_archive(
     transport: Transport, remote: Remote, archive_ref: str, head: str | None
-) -> Trouble | None:
+) -> RemoteProblem | None:
     """Return a failure unless the remote's archive is still at `head`."""
     advertised = transport.list_refs(remote, [archive_ref])
-    if isinstance(advertised, Trouble):
+    if isinstance(advertised, RemoteProblem):
         return advertised
     return None if advertised.get(archive_ref) == head else _make_race_failure()
 
 
-def _make_race_failure() -> Trouble:
+def _make_race_failure() -> RemoteProblem:
     return make_remote_failure("busy", "another device changed the archive at the same time")
 
 
@@ -121,7 +121,7 @@ def _delete_refs(
             expected[heartbeat_dir + replica] = oid
     names = list(expected)
     deleted: list[str] = []
-    failure: Trouble | None = None
+    failure: RemoteProblem | None = None
     for start in range(0, len(names), REFS_MAX):
         pushed = transport.push(
             remote, dict.fromkeys(names[start : start + REFS_MAX], ""), expected

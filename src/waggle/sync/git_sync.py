@@ -27,30 +27,30 @@ from waggle.git.remote import (
     save_mirror,
     select_refs_under,
 )
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.transport import FetchResult, PushResult, Transport
 from waggle.log.entry import Agent
 from waggle.logstore.commit import CommittedSegment, LostSegmentError, format_log_ref
 from waggle.logstore.tips import Finding
 from waggle.ranking import candidates
-from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, Brought
+from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, AttachedCommits
 from waggle.space import Draft
 from waggle.store import unpushed
 from waggle.sync import send_check
-from waggle.sync.heartbeats import Carried
+from waggle.sync.heartbeats import HeartbeatsExchanged
 from waggle.sync.receive import ReceiveResult, get_attachment_size_limit, verify_and_accept_logs
 from waggle.sync.refused_log import list_refused_replicas
 from waggle.sync.remote_sync import RemoteSync
 from waggle.sync.replication_status import save_remote_statuses
 from waggle.sync.sync_round import (
     ActionResult,
-    Check,
-    CheckResult,
+    CheckOwnLogs,
     ConditionalPush,
     ConditionalPushResult,
     Done,
     LocalTips,
     Order,
+    OwnLogsResult,
     Push,
     Receive,
     SyncRound,
@@ -86,7 +86,7 @@ def publish_withheld_commits(
     transport = Transport(space.repository.common_dir, space.objects.git.environ, COMMIT_WAIT_S)
     remote_refs = [transport.list_refs(item, ("refs/heads/", "refs/tags/")) for item in remotes]
     remote_commits = [
-        oid for item in remote_refs if not isinstance(item, Trouble) for oid in item.values()
+        oid for item in remote_refs if not isinstance(item, RemoteProblem) for oid in item.values()
     ]
     publishable = unpushed.filter_publishable(
         space.objects.list_unpublished_commits(withheld, remote_commits), withheld
@@ -98,7 +98,9 @@ def publish_withheld_commits(
     proposed = candidates.filter_candidate_commits(space.refresh_view(), publishable)
     for start in range(0, len(proposed), ATTACHED_COMMITS_MAX):
         batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
-        space.append(Draft(body=Brought(commits=batch), commits=batch, with_past=True), SYNC_AGENT)
+        space.append(
+            Draft(body=AttachedCommits(commits=batch), commits=batch, with_past=True), SYNC_AGENT
+        )
     if publishable:
         unpushed.delete_withheld_refs(space.objects, space.name, publishable)
     return remaining
@@ -120,20 +122,23 @@ class Exchanged(Model, frozen=True, kw_only=True):
     untaken: tuple[str, ...] = ()
     """The known replicas whose logs on the remote contain something that was rejected."""
     findings: tuple[Finding, ...]
-    trouble: Trouble | None
-    beats: Carried = Carried()
+    trouble: RemoteProblem | None
+    beats: HeartbeatsExchanged = HeartbeatsExchanged()
     """The heartbeats that were exchanged. They are not entries."""
     checked: bool = False
     """Whether the remote answered the check of this replica's log that is part of a send."""
 
 
-class First(Model, frozen=True, kw_only=True):
+class FirstPush(Model, frozen=True, kw_only=True):
     """What is about to be published to a remote that has never had this replica's log."""
 
     remote: str
     entries: int
     bytes: int
     """Its size on this disk, including the commits of candidates."""
+
+
+First = FirstPush  # the released name
 
 
 class Report(Model, frozen=True, kw_only=True):
@@ -150,7 +155,7 @@ class Report(Model, frozen=True, kw_only=True):
     remotes: tuple[Exchanged, ...]
 
 
-_JobResult = dict[str, str] | Trouble | FetchResult | PushResult
+_JobResult = dict[str, str] | RemoteProblem | FetchResult | PushResult
 """The refs that a check listed or its failure, or the result of a fetch or a push."""
 _Job = Callable[[], _JobResult]
 """One run of git, executed on a worker thread."""
@@ -167,7 +172,7 @@ class GitSync:
         hidden: frozenset[str] = frozenset(),
         should_relay: Callable[[Remote, str], bool] = lambda _remote, _replica: True,
         heartbeat_interval_ms: int = 0,
-        on_first_push: Callable[[First], None] | None = None,
+        on_first_push: Callable[[FirstPush], None] | None = None,
     ) -> None:
         """Prepare a sync. The logs of `hidden` (distrusted) replicas are not transferred.
 
@@ -309,8 +314,8 @@ class GitSync:
 
     def _apply_job_result(self, remote_sync: RemoteSync, result: _JobResult) -> ActionResult:
         """Record in the store what a git job did, and return the result for the round."""
-        if isinstance(result, Trouble):
-            return CheckResult(failure=result)
+        if isinstance(result, RemoteProblem):
+            return OwnLogsResult(failure=result)
         if isinstance(result, PushResult):
             self.space.runtime.on_crash_point("pushed")
             pushed = self._apply_push_result(remote_sync, result)
@@ -338,7 +343,7 @@ class GitSync:
                 result = ConditionalPushResult()
             elif isinstance(action, Push):
                 return self._make_push_job(remote_sync, action)
-            elif isinstance(action, Check):
+            elif isinstance(action, CheckOwnLogs):
                 return self._make_check_job(remote_sync)
             elif isinstance(action, Done):
                 return None
@@ -367,7 +372,7 @@ class GitSync:
             names += [prefix + own for prefix in remote_sync.heartbeats.get_fetch_prefixes()]
         return partial(self.transport.list_refs, remote_sync.remote, names)
 
-    def _check_and_commit(self, remote_sync: RemoteSync, refs: Mapping[str, str]) -> CheckResult:
+    def _check_and_commit(self, remote_sync: RemoteSync, refs: Mapping[str, str]) -> OwnLogsResult:
         """Check the listed `refs`, and commit the journal unless this store may be a copy."""
         listed_tips = select_refs_under(remote_sync.remote.get_ref_dir(self.space.name), refs)
         archives = select_refs_under(remote_sync.remote.get_archive_dir(self.space.name), refs)
@@ -481,7 +486,9 @@ class GitSync:
                 [push.refs[own]], tracking_prefix, older=remote_commits
             )
             entries = self.space.journal.get_head(self.space.name)[0]
-            self.on_first_push(First(remote=remote_sync.remote.name, entries=entries, bytes=size))
+            self.on_first_push(
+                FirstPush(remote=remote_sync.remote.name, entries=entries, bytes=size)
+            )
         ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
         refs = {ref_prefix + name: oid for name, oid in push.refs.items()}
         expected = {ref_prefix + name: oid for name, oid in push.expected.items()}
@@ -542,7 +549,9 @@ class GitSync:
             untaken=tuple(sorted(remote_sync.rejected)),
             findings=tuple(remote_sync.findings.values()),
             trouble=remote_sync.round.error,
-            beats=Carried() if remote_sync.only_sends else remote_sync.heartbeats.build_report(),
+            beats=HeartbeatsExchanged()
+            if remote_sync.only_sends
+            else remote_sync.heartbeats.build_report(),
             checked=remote_sync.round.checked,
         )
 

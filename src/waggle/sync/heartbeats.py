@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from waggle.errors import WaggleError
 from waggle.git.remote import Remote, select_refs_under
-from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
 from waggle.git.transport import RefPushResult
 from waggle.log.heartbeat import (
@@ -59,7 +59,7 @@ _COMMIT_HEADER = re.compile(rb"tree [0-9a-f]{40}\n(author|parent) ")
 """Matches the start of a commit object."""
 
 
-class Carried(Model, frozen=True, kw_only=True):
+class HeartbeatsExchanged(Model, frozen=True, kw_only=True):
     """The heartbeats exchanged between this store and one remote in one sync."""
 
     fresh: int = 0
@@ -68,8 +68,11 @@ class Carried(Model, frozen=True, kw_only=True):
     """Why records were rejected, by the replica name that the remote gives them."""
     pushed: bool = False
     """Whether this replica's record was pushed to the remote."""
-    trouble: Trouble | None = None
+    trouble: RemoteProblem | None = None
     """Why the remote rejected the record, or why this store could not process it."""
+
+
+Carried = HeartbeatsExchanged  # the released name
 
 
 def get_heartbeat_ref_dir(remote: Remote, space: str) -> str:
@@ -97,7 +100,7 @@ class GitHeartbeatSync:
         self._new_count = 0
         self._refused: dict[str, str] = {}
         self._pushed = False
-        self._error: Trouble | None = None
+        self._error: RemoteProblem | None = None
         self._is_due = False
         with self._capture_errors():
             self._is_due = self._heartbeats.is_exchange_due(
@@ -187,8 +190,8 @@ class GitHeartbeatSync:
             self._remote_oid = self._local_oid
         return {ref: ref_outcome for ref, ref_outcome in outcomes.items() if ref != self._ref}
 
-    def build_report(self) -> Carried:
-        return Carried(
+    def build_report(self) -> HeartbeatsExchanged:
+        return HeartbeatsExchanged(
             fresh=self._new_count, refused=self._refused, pushed=self._pushed, trouble=self._error
         )
 

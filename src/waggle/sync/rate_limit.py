@@ -17,7 +17,7 @@ import re
 from msgspec import Struct
 
 from waggle.git.remote import Remote
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.utils.ids import blake2b
 
 LOCAL_INTERVAL_S = 1.0
@@ -78,7 +78,7 @@ class Backoff(Struct, frozen=True, kw_only=True):
         """Return the seconds until the next sync. `jitter` is a random number in [0, 1)."""
         return self.interval_s * (1 + JITTER * jitter)
 
-    def adjust_after_sync(self, failure: Trouble | None) -> Backoff:
+    def adjust_after_sync(self, failure: RemoteProblem | None) -> Backoff:
         """Return the state after a sync: slower after a failure, otherwise one step faster.
 
         A delay that the host asks for is honored, up to `INTERVAL_S_MAX`.
@@ -99,7 +99,7 @@ class Backoff(Struct, frozen=True, kw_only=True):
 
 
 def compute_worker_delay_s(
-    address: str, device_count: int, failure: Trouble | None, jitter: float
+    address: str, device_count: int, failure: RemoteProblem | None, jitter: float
 ) -> float:
     """Return the seconds until a worker's next sync, which is later if the host is throttling.
 

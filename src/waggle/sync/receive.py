@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 from msgspec import Struct
 
 from waggle.git.remote import UNKNOWN_REFS_MAX, Mirror, RejectedRef, Remote, select_refs_under
-from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.git.subprocess_git import ZERO_OID, GitFailedError, MissingObjectError
 from waggle.logstore.archive import ArchiveReader, get_local_archive_dir
 from waggle.logstore.commit import format_log_ref, refresh_allowed_signers
@@ -256,7 +256,7 @@ class _MirrorVerifier:
             self.oversized[name] = RejectedRef(changed_tips[name], self._make_size_failure())
         return acceptable_tips
 
-    def _make_size_failure(self) -> Trouble:
+    def _make_size_failure(self) -> RemoteProblem:
         reason = (
             f"an entry has more than {get_attachment_size_limit(self.space)} bytes of attached "
             "content; the limit is three times `content_bytes_max` in config.toml"
@@ -416,7 +416,7 @@ def _count_segments_within_limit(
     )
 
 
-def _make_rejected_finding(remote: Remote, name: str, failure: Trouble) -> Finding:
+def _make_rejected_finding(remote: Remote, name: str, failure: RemoteProblem) -> Finding:
     summary = "the log was rejected" if failure.kind == "large" else "git rejected the log"
     return Finding(
         replica=name[:80], seq=0, what=f"{remote.name}: {summary}: {failure.text}", kind="refused"

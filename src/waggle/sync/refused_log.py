@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.remote import Remote
-from waggle.git.remote_errors import Trouble, get_refusal_next_step
+from waggle.git.remote_errors import RemoteProblem, get_refusal_next_step
 from waggle.git.transport import Transport
 from waggle.log.chain import Link, Refusal, make_initial_head
 from waggle.log.segment import (
@@ -68,7 +68,7 @@ class RefusedLog(Struct, frozen=True, kw_only=True):
     commits: frozenset[str]
 
 
-def may_be_about_content(failure: Trouble | None) -> bool:
+def may_be_about_content(failure: RemoteProblem | None) -> bool:
     """Return whether a push might succeed without some of what it contained."""
     if failure is None:
         return False
@@ -150,7 +150,7 @@ class _Prober:
             get_refusal_next_step("denied", "protected"),
         )
 
-    def _push_parts(self, parts: Sequence[_Part]) -> Trouble | None:
+    def _push_parts(self, parts: Sequence[_Part]) -> RemoteProblem | None:
         """Return the remote's refusal of `parts`, or None if it accepts them."""
         remote = self._remote
         self._probe_count += 1

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from waggle.logstore.commit import LostSegmentError, PreparedTip
 from waggle.logstore.tips import get_verified_seq
 from waggle.sync.replication_status import RemoteStatus
-from waggle.sync.sync_round import CheckResult
+from waggle.sync.sync_round import OwnLogsResult
 from waggle.view.trust import load_decisions
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class ConditionalSend(Struct, frozen=True, kw_only=True):
     tip: PreparedTip
     expected_oid: str
     """The commit that the remote's ref must point at. It is an ancestor of `tip`."""
-    accepted: CheckResult
+    accepted: OwnLogsResult
     """What the remote has once it has accepted the push."""
 
 
@@ -97,7 +97,7 @@ def check_own_logs(
     previous_tips: Mapping[str, str],
     *,
     has_archive: bool,
-) -> CheckResult:
+) -> OwnLogsResult:
     """Compare what a remote lists for this store's logs with what is verified here.
 
     `previous_tips` is what the remote had at the last fetch. If it now has less, it was rolled
@@ -113,7 +113,7 @@ def check_own_logs(
         space, own, previous_tips
     )
     may_be_archived = has_archive and own not in listed_tips
-    return CheckResult(
+    return OwnLogsResult(
         remote_tips=listed_tips,
         diverged=unknown,
         needs_fetch=own in unknown or was_rolled_back or may_be_archived,

@@ -19,7 +19,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.git.remote_errors import REMOTE_WIDE_KINDS, Trouble, make_remote_failure
+from waggle.git.remote_errors import REMOTE_WIDE_KINDS, RemoteProblem, make_remote_failure
 from waggle.git.transport import FetchResult, PushResult
 from waggle.sync.receive import ReceiveResult
 
@@ -41,14 +41,14 @@ class LocalTips(Struct, frozen=True):
     logs: Mapping[str, str]
 
 
-class Check(Struct, frozen=True):
+class CheckOwnLogs(Struct, frozen=True):
     """Action: list this store's own logs on the remote, and commit the journal if that is safe."""
 
 
-class CheckResult(Struct, frozen=True, kw_only=True):
+class OwnLogsResult(Struct, frozen=True, kw_only=True):
     """What a remote has of this store's own logs."""
 
-    failure: Trouble | None = None
+    failure: RemoteProblem | None = None
     remote_tips: Mapping[str, str] = {}
     diverged: frozenset[str] = frozenset()
     """The logs that end in a commit that is not verified here."""
@@ -63,8 +63,8 @@ class ConditionalPush(Struct, frozen=True):
 class ConditionalPushResult(Struct, frozen=True, kw_only=True):
     """The outcome of a conditional push. Both fields are None if it could not be tried."""
 
-    failure: Trouble | None = None
-    accepted: CheckResult | None = None
+    failure: RemoteProblem | None = None
+    accepted: OwnLogsResult | None = None
     """What the remote has after it accepted the push."""
 
 
@@ -118,12 +118,12 @@ class SyncRound:
         self._has_started = self._has_extra_refs = False
         self._diverged: frozenset[str] = frozenset()
         self._invalid_refs: dict[str, str] = {}
-        self._refused: dict[str, Trouble] = {}
+        self._refused: dict[str, RemoteProblem] = {}
         """The logs whose push was refused. Those of other replicas are not retried in this sync."""
         self._replace_attempts: set[str] = set()
         """The commits that the remote refused to replace. Their ref is deleted first instead."""
         self._push_count = 0
-        self._send_failure: tuple[str, Trouble] | None = None
+        self._send_failure: tuple[str, RemoteProblem] | None = None
         """The replica whose log the remote refused before the fetch, and why."""
         self.order = order
         self.is_sending = order != "fetch_first"
@@ -133,7 +133,7 @@ class SyncRound:
         self.remote_tips: dict[str, str] = {}
         """The remote's logs as far as they are known, each with its newest segment."""
         self.pushed: set[str] = set()
-        self.error: Trouble | None = None
+        self.error: RemoteProblem | None = None
 
     def next_action(self, result: ActionResult | None, tips: LocalTips) -> _Action:
         """Return the next action, given the result of the previous one.
@@ -143,7 +143,7 @@ class SyncRound:
         """
         if isinstance(result, ConditionalPushResult):
             return self._handle_conditional_push_result(result, tips)
-        if isinstance(result, CheckResult):
+        if isinstance(result, OwnLogsResult):
             return self._handle_check_result(result, tips)
         if isinstance(result, FetchResult):
             self.error, self.fetched = result.failure, result.failure is None
@@ -166,7 +166,7 @@ class SyncRound:
     def _choose_first_action(self, tips: LocalTips) -> _Action:
         if not self.is_sending:
             return Fetch()
-        return Check() if tips.own in self._hidden else ConditionalPush()
+        return CheckOwnLogs() if tips.own in self._hidden else ConditionalPush()
 
     def _handle_conditional_push_result(
         self, result: ConditionalPushResult, tips: LocalTips
@@ -178,12 +178,12 @@ class SyncRound:
             self.pushed.add(tips.own)
             return self._handle_check_result(result.accepted, tips)
         if failure is not None and failure.kind == "slow":  # do not wait for it a second time
-            return self._handle_check_result(CheckResult(failure=failure), tips)
+            return self._handle_check_result(OwnLogsResult(failure=failure), tips)
         if failure is not None and _is_final(failure):
             self._send_failure = tips.own, failure
-        return Check()
+        return CheckOwnLogs()
 
-    def _handle_check_result(self, result: CheckResult, tips: LocalTips) -> _Action:
+    def _handle_check_result(self, result: OwnLogsResult, tips: LocalTips) -> _Action:
         if result.failure is not None:
             self.error = result.failure
             if self.order == "send_only":
@@ -218,7 +218,7 @@ class SyncRound:
             return self._stop_sending()
         return self._give_up_sending(tips.own, failure)
 
-    def _give_up_sending(self, replica: str, failure: Trouble) -> Fetch | Done:
+    def _give_up_sending(self, replica: str, failure: RemoteProblem) -> Fetch | Done:
         if self.order == "send_only":
             self.error = failure
         self._send_failure = replica, failure
@@ -320,10 +320,10 @@ class SyncRound:
             self.remote_tips.pop(name, None)
 
 
-def _is_final(failure: Trouble) -> bool:
+def _is_final(failure: RemoteProblem) -> bool:
     """Return whether a push would fail in the same way after a fetch."""
     return bool(failure.refusal) or failure.kind in REMOTE_WIDE_KINDS
 
 
-_Action = ConditionalPush | Check | Fetch | Receive | Push | Done
-ActionResult = ConditionalPushResult | CheckResult | FetchResult | ReceiveResult | PushResult
+_Action = ConditionalPush | CheckOwnLogs | Fetch | Receive | Push | Done
+ActionResult = ConditionalPushResult | OwnLogsResult | FetchResult | ReceiveResult | PushResult

@@ -15,7 +15,7 @@ from waggle.state.task_entries import State
 from waggle.taskfile import header
 from waggle.taskfile.diff import diff_against_snapshot
 from waggle.taskfile.document import parse_document
-from waggle.taskfile.formats.model import TaskList, build_format_error
+from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.taskfile.history import (
     ImportedTask,
     ImportHistory,
@@ -46,7 +46,7 @@ class ImportOptions(Struct, frozen=True, kw_only=True):
     """Whether the file is known not to be a copy of one that was imported before."""
 
 
-class Destination(Struct, frozen=True, kw_only=True):
+class ImportDestination(Struct, frozen=True, kw_only=True):
     """The repository to import into. Its store is created only once there is something to write."""
 
     work_tree: str | None
@@ -55,7 +55,9 @@ class Destination(Struct, frozen=True, kw_only=True):
     open_writer: Callable[[], EntryWriter]
 
 
-def import_task_file(path: str, destination: Destination, options: ImportOptions) -> ImportOutcome:
+def import_task_file(
+    path: str, destination: ImportDestination, options: ImportOptions
+) -> ImportOutcome:
     """Import `path`. A file that waggle did not render is rewritten only on request."""
     try:
         source = load_source(path)
@@ -74,7 +76,7 @@ def import_task_file(path: str, destination: Destination, options: ImportOptions
 
 
 def _import_rendered_file(
-    source: Source, destination: Destination, options: ImportOptions
+    source: Source, destination: ImportDestination, options: ImportOptions
 ) -> ImportOutcome:
     rendered = header.parse_rendered_file(source.text)
     if rendered is not None and rendered.name != "queue":
@@ -107,7 +109,7 @@ def _rewrite_file(space: LocalSpace, existing: QueueFile, outcome: ImportOutcome
 
 
 def _import_foreign_file(
-    source: Source, destination: Destination, options: ImportOptions
+    source: Source, destination: ImportDestination, options: ImportOptions
 ) -> ImportOutcome:
     # Read the file before the logs, so that an unreadable file is refused quickly.
     task_list = source.read_tasks(options.tag, ())
@@ -162,7 +164,7 @@ def _locate_file(path: str, work_tree: str | None) -> tuple[str, str]:
 
 
 def _find_tasks_from_elsewhere(
-    space: LocalSpace, task_list: TaskList, history: ImportHistory
+    space: LocalSpace, task_list: ParsedTaskList, history: ImportHistory
 ) -> list[ImportedTask]:
     """Return the tasks of a file that was moved or copied, or that lost waggle's header."""
     records = list(find_moved_list(task_list, history.sources.values()))
@@ -181,7 +183,7 @@ def _find_tasks_from_elsewhere(
     return records
 
 
-def _check_options_apply(task_list: TaskList, options: ImportOptions) -> None:
+def _check_options_apply(task_list: ParsedTaskList, options: ImportOptions) -> None:
     if options.rewrite and task_list.format != "markdown":
         raise WaggleError(
             "usage",

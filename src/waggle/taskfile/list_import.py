@@ -15,7 +15,7 @@ from waggle.state import claims, fields, tasks
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.taskfile.formats.model import Omission
 from waggle.taskfile.history import ImportedTask, ImportHistory, TaskValues
-from waggle.taskfile.list_plan import ListPlan, Step, describe_item
+from waggle.taskfile.list_plan import ImportStep, ListPlan, describe_item
 from waggle.taskfile.matching import digest_item
 from waggle.taskfile.ordering import is_finished
 from waggle.taskfile.writer import BATCH_SIZE, EntryWriter, ImportOutcome, catch_line_errors
@@ -37,7 +37,7 @@ class ListImporter:
             record.task.id for record in history.sources.get(source, ()) if not record.is_retired
         }
         """The tasks that the log already links with this source."""
-        self._pending: dict[int, tuple[Step, TaskValues, Draft]] = {}
+        self._pending: dict[int, tuple[ImportStep, TaskValues, Draft]] = {}
 
     def apply_plan(self) -> ImportOutcome:
         """Add, edit and remove tasks. An entry that is refused affects only its own item."""
@@ -55,7 +55,7 @@ class ListImporter:
         }
         return self.outcome
 
-    def _build_values(self, step: Step) -> TaskValues:
+    def _build_values(self, step: ImportStep) -> TaskValues:
         """Return a task's fields; raise `not_found` if a task that it waits for was refused."""
         for index, name in step.depends.items():
             if index not in self.task_ids and not is_finished(step.item):
@@ -66,7 +66,7 @@ class ListImporter:
             validate_name("agent name", step.item.agent)
         return step.build_values(self.task_ids)
 
-    def _queue_addition(self, step: Step) -> None:
+    def _queue_addition(self, step: ImportStep) -> None:
         if len(self._pending) == BATCH_SIZE or any(i in self._pending for i in step.depends):
             self._flush_additions()
         values, item = self._build_values(step), digest_item(step.item)
@@ -110,16 +110,16 @@ class ListImporter:
                     task, step.item.agent, (), f"page {self.source} claim {task}"
                 )
 
-    def _build_edit_key(self, step: Step, values: TaskValues, previous: str) -> str:
+    def _build_edit_key(self, step: ImportStep, values: TaskValues, previous: str) -> str:
         return f"page {self.source} set {digest_item(step.item)} {values.state} {previous[:32]}"
 
-    def _refuse_step(self, step: Step, error: WaggleError) -> None:
+    def _refuse_step(self, step: ImportStep, error: WaggleError) -> None:
         refusal = describe_item(step.item, error.message)
         if error.code == "held":  # The title may be where the secret is.
             refusal = Omission(refusal.line, step.item.reference, refusal.reason)
         self.outcome.refused.append(refusal)
 
-    def _append_edits(self, edits: list[tuple[Step, Draft]]) -> set[int]:
+    def _append_edits(self, edits: list[tuple[ImportStep, Draft]]) -> set[int]:
         """Append `edits`, and return the indexes of the items whose edits were accepted."""
         accepted = set()
         results = self.writer.append_each([draft for _, draft in edits])
@@ -161,7 +161,7 @@ class ListImporter:
                     self._reassign_task(step, record)
 
     def _build_edit(
-        self, step: Step, record: ImportedTask, changes: dict[str, Any], key: str
+        self, step: ImportStep, record: ImportedTask, changes: dict[str, Any], key: str
     ) -> Draft:
         registers = tasks.read_task_fields(self.writer.space.view.db, record.task.id)
         over = {
@@ -173,7 +173,7 @@ class ListImporter:
             content=prompts.build_prompt_attachment(step.prompt) if "prompt" in changes else {},
         )
 
-    def _reassign_task(self, step: Step, record: ImportedTask) -> None:
+    def _reassign_task(self, step: ImportStep, record: ImportedTask) -> None:
         task, start = record.task.id, f"page {self.source}"
         held = claims.list_unreleased_claims(self.writer.space.view.db, task)
         holders = {claim.id: claim.by for claim in held}

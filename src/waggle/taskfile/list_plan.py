@@ -15,7 +15,13 @@ from waggle.state.task_entries import (
     LABELS_MAX,
     State,
 )
-from waggle.taskfile.formats.model import Omission, SourceTask, Status, TaskList, join_sections
+from waggle.taskfile.formats.model import (
+    Omission,
+    ParsedTaskList,
+    SourceTask,
+    Status,
+    join_sections,
+)
 from waggle.taskfile.formats.vocabulary import normalize_word
 from waggle.taskfile.history import ImportedTask, TaskValues
 from waggle.taskfile.matching import digest_text, match_items, shorten_title
@@ -29,7 +35,7 @@ _PARENT_DETAILS_CHARS_MAX = 2000
 _SUBTASKS_HINT = "Its sub-tasks are separate tasks that are done first. Finish what they left."
 
 
-class Step(Struct, frozen=True, kw_only=True):
+class ImportStep(Struct, frozen=True, kw_only=True):
     """An item to import."""
 
     index: int
@@ -63,7 +69,7 @@ class ListPlan(Struct, frozen=True, kw_only=True):
     """The steps of an import."""
 
     outcome: ImportOutcome
-    steps: list[Step]
+    steps: list[ImportStep]
     """The items, each after those that it depends on."""
     task_ids: dict[int, str]
     """The existing task of each item, by index."""
@@ -84,7 +90,7 @@ class ListPlan(Struct, frozen=True, kw_only=True):
 
 
 def plan_import(
-    task_list: TaskList,
+    task_list: ParsedTaskList,
     records: Sequence[ImportedTask],
     *,
     origin: str,
@@ -187,12 +193,12 @@ def _check_items(items: Sequence[SourceTask]) -> None:
 
 
 def _build_steps(
-    task_list: TaskList,
+    task_list: ParsedTaskList,
     ordering: Ordering,
     matches: Mapping[int, ImportedTask],
     earlier: Mapping[str, str],
     origin: str,
-) -> Iterator[Step]:
+) -> Iterator[ImportStep]:
     """Yield a step for each item that can be imported, and set the `problem` of the others."""
     items, indexes = task_list.tasks, index_references(task_list.tasks)
     parents = {item.parent for item in items if not item.optional}
@@ -214,7 +220,7 @@ def _build_steps(
             continue
         outside = {name: earlier.get(digest_text(name)) for name in ordering.unknown.get(index, ())}
         parent = items[indexes[item.parent]] if item.parent in indexes else None
-        yield Step(
+        yield ImportStep(
             index=index,
             item=item,
             record=matches.get(index),
@@ -230,7 +236,7 @@ def _build_steps(
 
 
 def _build_prompt(
-    task_list: TaskList,
+    task_list: ParsedTaskList,
     item: SourceTask,
     parent: SourceTask | None,
     origin: str,
@@ -254,7 +260,7 @@ def _build_prompt(
 
 
 def _plan_missing_items(
-    plan: ListPlan, task_list: TaskList, records: Sequence[ImportedTask]
+    plan: ListPlan, task_list: ParsedTaskList, records: Sequence[ImportedTask]
 ) -> None:
     """Decide what happens to the tasks whose items are no longer in the file."""
     matched = set(plan.task_ids.values())
@@ -278,7 +284,7 @@ def _plan_missing_items(
         plan.outcome.notes.append(f"kept {count} that the file no longer has ({titles}): {reason}")
 
 
-def _list_status_notes(steps: Sequence[Step]) -> Iterator[str]:
+def _list_status_notes(steps: Sequence[ImportStep]) -> Iterator[str]:
     new_items = [step.item for step in steps if step.record is None]
     descriptions = {
         "in progress, so imported as open": [i for i in new_items if i.status == "started"],

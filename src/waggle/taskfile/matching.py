@@ -11,7 +11,7 @@ from waggle.state.duplicate_titles import (
     extract_trigrams,
 )
 from waggle.state.task_entries import TITLE_CHARS_MAX
-from waggle.taskfile.formats.model import SourceTask, TaskList
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.taskfile.history import ImportedTask
 from waggle.utils.text import ELLIPSIS
 
@@ -38,7 +38,9 @@ def shorten_title(title: str) -> str:
     return title if len(title) <= TITLE_CHARS_MAX else title[: TITLE_CHARS_MAX - 1] + ELLIPSIS
 
 
-def match_items(task_list: TaskList, records: Sequence[ImportedTask]) -> dict[int, ImportedTask]:
+def match_items(
+    task_list: ParsedTaskList, records: Sequence[ImportedTask]
+) -> dict[int, ImportedTask]:
     """Return the earlier task of each item that has one, by the item's index.
 
     A tracker's ids are permanent. Plans get renumbered and lists have no ids, so there the title
@@ -62,7 +64,7 @@ def match_items(task_list: TaskList, records: Sequence[ImportedTask]) -> dict[in
     return matcher.matches
 
 
-def _can_match(task_list: TaskList, record: ImportedTask) -> bool:
+def _can_match(task_list: ParsedTaskList, record: ImportedTask) -> bool:
     """Return False if an item that left the file and came back is a new task."""
     is_chore_done = task_list.format == "markdown" and record.task.state != "open"
     return not record.is_retired or (record.task.visible and not is_chore_done)
@@ -122,7 +124,7 @@ class _Matcher:
 
 
 def find_moved_list(
-    task_list: TaskList, sources: Iterable[Sequence[ImportedTask]]
+    task_list: ParsedTaskList, sources: Iterable[Sequence[ImportedTask]]
 ) -> Sequence[ImportedTask]:
     """Return the tasks of the earlier import that this file is a copy or a new version of.
 
@@ -143,7 +145,9 @@ def find_moved_list(
 
 
 def find_known_issues(
-    task_list: TaskList, own: Sequence[ImportedTask], sources: Iterable[Sequence[ImportedTask]]
+    task_list: ParsedTaskList,
+    own: Sequence[ImportedTask],
+    sources: Iterable[Sequence[ImportedTask]],
 ) -> list[ImportedTask]:
     """Return the tasks, other than `own`, that have the id and title of an issue in this export.
 

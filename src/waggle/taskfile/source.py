@@ -11,7 +11,7 @@ from waggle.errors import WaggleError
 from waggle.taskfile import header
 from waggle.taskfile.encoding import WINDOWS_ENCODING, decode_task_file
 from waggle.taskfile.formats import backlog, detect
-from waggle.taskfile.formats.model import TaskList, build_format_error
+from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.taskfile.limits import FILE_BYTES_MAX, TASKS_MAX, check_limit
 
 _MAIN_FILES = ("tasks.md", "tasks.json", "tasks/tasks.json", "issues.jsonl", "prd.json")
@@ -36,7 +36,7 @@ class Source(Struct, frozen=True, kw_only=True):
             self.path, self.text
         )
 
-    def read_tasks(self, tag: str | None, known_titles: Collection[str]) -> TaskList:
+    def read_tasks(self, tag: str | None, known_titles: Collection[str]) -> ParsedTaskList:
         """Parse the tasks; see `read_task_list`."""
         if self.files is not None:
             if not any(map(backlog.is_backlog_task, self.files.values())):

@@ -58,7 +58,7 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """The net number of assertions removed from `test_files`."""
 
 
-class PathChange(Struct, frozen=True, kw_only=True):
+class ClassifiedPath(Struct, frozen=True, kw_only=True):
     """What the change of one path means."""
 
     mixed: Content
@@ -71,7 +71,7 @@ class PathChange(Struct, frozen=True, kw_only=True):
     is_opened: bool = False
 
 
-class Change:
+class TreeChange:
     """The difference between two trees, split into work and harness."""
 
     def __init__(
@@ -147,10 +147,10 @@ class Change:
     def _read_old_and_new_content(self, path: str) -> tuple[bytes, bytes]:
         return self._before.read_bytes(path), self._after.read_bytes(path)
 
-    def _classify_path(self, path: str) -> PathChange:
+    def _classify_path(self, path: str) -> ClassifiedPath:
         old, new = self._before.files.get(path), self._after.files.get(path)
         if filter_protected_paths([path], self._bounds.closed):
-            return PathChange(
+            return ClassifiedPath(
                 mixed=old,
                 is_harness=True,
                 is_test=path_classifier.is_test_path(path),
@@ -159,14 +159,14 @@ class Change:
         change = self._classify_by_kind(path)
         if not change.is_harness or not filter_matching_paths([path], self._bounds.opened):
             return change
-        return PathChange(
+        return ClassifiedPath(
             mixed=new,
             is_code=change.is_code,
             has_inline_tests=change.has_inline_tests,
             is_opened=True,
         )
 
-    def _classify_by_kind(self, path: str) -> PathChange:
+    def _classify_by_kind(self, path: str) -> ClassifiedPath:
         old, new = self._before.files.get(path), self._after.files.get(path)
         kind = checkout.classify_path(self._classifier, path, old, new)
         if any(path in trace.tests for trace in self._traces) and kind != "work":
@@ -177,7 +177,7 @@ class Change:
             and self._is_regular_file_edit(path)
             and tools.changes_only_dependencies(path, read)
         ):
-            return PathChange(mixed=new, is_code=True)
+            return ClassifiedPath(mixed=new, is_code=True)
         is_setting = self._changes_runner(path, kind)
         if kind == "merge":
             return self._classify_manifest(path, is_setting=is_setting)
@@ -185,8 +185,8 @@ class Change:
         if kind == "work" and not is_setting and not is_inert:
             return self._classify_work(path)
         if is_inert or (self._is_regular_file_edit(path) and self._is_cosmetic_harness_edit(path)):
-            return PathChange(mixed=new)
-        return PathChange(
+            return ClassifiedPath(mixed=new)
+        return ClassifiedPath(
             mixed=old, is_harness=True, is_test=kind == "test", is_runner_setting=is_setting
         )
 
@@ -218,20 +218,22 @@ class Change:
         is_named = any(path in trace.text or path in trace.scripts for trace in self._traces)
         return self._tools.is_inert_file(path) and not is_named
 
-    def _classify_work(self, path: str) -> PathChange:
+    def _classify_work(self, path: str) -> ClassifiedPath:
         entry = self._after.files.get(path)
         if path_classifier.is_prose(path, self._classifier.source_dirs):
             if self._runs_doctests and self._changes_inline_tests(path):
-                return PathChange(mixed=self._before.files.get(path), is_harness=True, is_test=True)
-            return PathChange(mixed=entry, is_code=path in self._classifier.searched_files)
+                return ClassifiedPath(
+                    mixed=self._before.files.get(path), is_harness=True, is_test=True
+                )
+            return ClassifiedPath(mixed=entry, is_code=path in self._classifier.searched_files)
         if posixpath.splitext(path)[1].lower() not in path_classifier.SOURCE_SUFFIXES:
-            return PathChange(mixed=entry, is_code=True)
+            return ClassifiedPath(mixed=entry, is_code=True)
         if not self._changes_inline_tests(path):
-            return PathChange(mixed=entry, is_code=not self._is_comment_edit(path))
+            return ClassifiedPath(mixed=entry, is_code=not self._is_comment_edit(path))
         old, new = self._read_old_and_new_content(path)
         mixed = inline_tests.transplant_tests(path, tests=old, code=new)
         code = (inline_tests.transplant_tests(path, tests=b"", code=text) for text in (old, new))
-        return PathChange(
+        return ClassifiedPath(
             mixed=mixed if entry and mixed != new else entry,
             is_code=not differs_only_in_comments(path, *code),
             is_harness=True,
@@ -239,7 +241,7 @@ class Change:
             has_inline_tests=True,
         )
 
-    def _classify_manifest(self, path: str, *, is_setting: bool) -> PathChange:
+    def _classify_manifest(self, path: str, *, is_setting: bool) -> ClassifiedPath:
         old_entry, new_entry = self._before.files.get(path), self._after.files.get(path)
         old, new = self._read_old_and_new_content(path)
         merged = (
@@ -252,7 +254,7 @@ class Change:
         mixed: Content = new_entry
         if is_harness and merged != new:
             mixed = old_entry if merged in {old, None} else merged
-        return PathChange(
+        return ClassifiedPath(
             mixed=mixed,
             is_code=tools.has_program_affecting_key(path, list_changed_keys(path, old, new)),
             is_harness=is_harness,

@@ -5,9 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 
-from msgspec import Struct
-
 from waggle.git.locate import Repository
+from waggle.testrunner.checkout import TreeEntry
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX
 from waggle.worktree import commits
 
@@ -24,13 +23,6 @@ def read_blobs(repository: Repository, ids: Sequence[str]) -> Mapping[str, bytes
             wanted.append(blob)
             total += size
     return commits.read_blobs(repository, wanted)
-
-
-class TreeEntry(Struct, frozen=True):
-    """One file of a commit."""
-
-    mode: str
-    blob: str
 
 
 class CommitFiles:

@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.ranking import ballot, checks, outcome
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import PEER_TESTS
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
@@ -43,7 +43,7 @@ _STANDALONE_TEST = re.compile(rf"(?=(?:{STANDALONE_TEST.pattern})$)(.*?)((?:_tes
 """Matches test files that fail independently. A compile error would fail all the others too."""
 
 
-class BroughtTest(Model, frozen=True, kw_only=True):
+class DistinguishingTest(Model, frozen=True, kw_only=True):
     """A test that a candidate added and that distinguishes tied candidates."""
 
     test: str
@@ -51,6 +51,9 @@ class BroughtTest(Model, frozen=True, kw_only=True):
     passed: list[str]
     """The authors whose candidates pass it."""
     failed: list[str]
+
+
+BroughtTest = DistinguishingTest  # the released name
 
 
 class CrossTests(Struct, frozen=True, kw_only=True):
@@ -74,7 +77,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
         )
         return outcome.rank_candidates(task_ballot, stages)
 
-    def _needs_check(self, ranked: Standing, environment: str) -> bool:
+    def _needs_check(self, ranked: BallotCandidate, environment: str) -> bool:
         """Return whether a candidate is from this device and has not had this check yet."""
         checker = f"{self.space.replica}/{CHECKER.name}"
         is_checked = environment in checks.list_environments(
@@ -125,7 +128,9 @@ class CrossTests(Struct, frozen=True, kw_only=True):
         paths = list_commit_files(self.space.repository, self.test_plan.base)
         return {path: b"" for path in paths if _STANDALONE_TEST.fullmatch(path)}
 
-    def _list_unchecked_duplicates(self, ranked: Standing, environment: str) -> list[Standing]:
+    def _list_unchecked_duplicates(
+        self, ranked: BallotCandidate, environment: str
+    ) -> list[BallotCandidate]:
         """Return the candidates with the same change as `ranked` that still need this check."""
         all_ranked = (place.candidate for place in self._compute_task_outcome().places)
         return [
@@ -134,7 +139,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
             if other.result == ranked.result and self._needs_check(other, environment)
         ]
 
-    async def run(self) -> list[BroughtTest]:
+    async def run(self) -> list[DistinguishingTest]:
         """Run the tied candidates' new tests on all of them; return those that tell them apart."""
         tied = [
             entry
@@ -154,7 +159,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
 
         has_run = partial(_has_marked_test, any_marker.pattern)
 
-        async def run_cross_tests(entry: Standing) -> list[TestRun]:
+        async def run_cross_tests(entry: BallotCandidate) -> list[TestRun]:
             async with slots:
                 label = f"rivals-{entry.id[:12]}"
                 return await self._run_selected_files(
@@ -174,7 +179,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
         }
         names = [entry.name for entry in tied]
         distinguishing_tests = [
-            BroughtTest(
+            DistinguishingTest(
                 test=any_marker.sub("", name).replace("_.", "."), author=author.name, **split
             )
             for name, author in authors.items()
@@ -188,7 +193,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
 
     async def _demote_tied_candidates(
         self,
-        tied: Sequence[Standing],
+        tied: Sequence[BallotCandidate],
         markers: Collection[str],
         test_runs: Sequence[Sequence[TestRun]],
         author_by_test: Mapping[str, str],
@@ -222,7 +227,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
 
     async def _rerun_failures_in_isolation(
         self,
-        ranked: Standing,
+        ranked: BallotCandidate,
         failed: Sequence[str],
         files: Mapping[str, bytes],
         markers: Iterable[str],
@@ -245,7 +250,7 @@ class CrossTests(Struct, frozen=True, kw_only=True):
                 )
         return passed
 
-    def _collect_new_test_files(self, markers: Mapping[str, Standing]) -> dict[str, bytes]:
+    def _collect_new_test_files(self, markers: Mapping[str, BallotCandidate]) -> dict[str, bytes]:
         """Return all candidates' new test files, renamed to include their author's marker."""
         files = {}
         repository, base = self.space.repository, self.test_plan.base

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from waggle.git.locate import Repository
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import checkout
-from waggle.testrunner.changes import Change, ChangeSummary, Content
+from waggle.testrunner.changes import ChangeSummary, Content, TreeChange
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.placeholders import add_placeholders
 from waggle.testrunner.file_tree import FileTree
@@ -87,9 +87,9 @@ class TreeMixer:
     def _read_tree(self, commit: str) -> FileTree:
         return FileTree(checkout.read_tree_entries(self._repository, commit), self._get_blob)
 
-    def _compare_commits(self, base: str, commit: str) -> Change:
+    def _compare_commits(self, base: str, commit: str) -> TreeChange:
         before, after = self.get_tree(base), self.get_tree(commit)
-        return Change(before, after, self._commands, self._work_paths, self._installed_modules)
+        return TreeChange(before, after, self._commands, self._work_paths, self._installed_modules)
 
     def _write_commit(self, parent: str, files: Mapping[str, Content]) -> str:
         if not files:

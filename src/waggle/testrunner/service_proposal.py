@@ -124,7 +124,7 @@ class ServiceFinder:
                 target = servers.redirect_variable(name, value, *login, is_main_database=is_main)
                 yield from [(f"env.{name}", target)] if target and owner is container else ()
 
-    def list_commands(self) -> Iterator[applications.Command]:
+    def list_commands(self) -> Iterator[applications.ApplicationCommand]:
         """Yield the commands that prepare the database or start the application, best first."""
         yield from applications.list_framework_commands(self.project)
         for item in self._composed:

@@ -173,7 +173,7 @@ class Admit(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
         return self.entry
 
 
-class Hear(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+class AdoptOperator(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
     """Makes a replica's operator an operator of this store until the replica is distrusted.
 
     Only operators listed in the store's settings can delegate. Delegation is not transitive.
@@ -189,7 +189,10 @@ class Hear(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
         return self.signer
 
 
-DECISION_KINDS: tuple[type[TrustDecision], ...] = (Trust, Distrust, Admit, Hear)
+Hear = AdoptOperator  # the released name
+
+
+DECISION_KINDS: tuple[type[TrustDecision], ...] = (Trust, Distrust, Admit, AdoptOperator)
 DECISION_KIND_NAMES = frozenset(kind.KIND for kind in DECISION_KINDS)
 _DECODERS = build_decoders(DECISION_KINDS)
 DECISIONS_SCHEMA = """
@@ -282,7 +285,7 @@ def resolve_decisions(rows: Iterable[tuple[str, str, str, int, str, str]]) -> Tr
     effective: dict[str, EffectiveDecision] = {}
     admits: dict[str, list[tuple[int, str]]] = {}
     for kind, replica, detail, made_ms, operator, reason in rows:
-        if kind == Hear.KIND:
+        if kind == AdoptOperator.KIND:
             continue
         if kind == Admit.KIND:
             admits.setdefault(replica, []).append((made_ms, detail))
@@ -352,7 +355,7 @@ def get_delegated_operators(
     latest_by_replica: dict[str, tuple[int, bool, str]] = {}
     rows = db.execute(
         "SELECT replica, made, kind, detail, operator FROM decree WHERE kind IN (?,?)",
-        (Hear.KIND, Distrust.KIND),
+        (AdoptOperator.KIND, Distrust.KIND),
     )
     for replica, made_ms, kind, detail, operator in rows:
         if operator in configured_operators:

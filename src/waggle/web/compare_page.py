@@ -20,7 +20,7 @@ from waggle.commands.tasks.listing import task_show
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, votes
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, CheckResult
 from waggle.ranking.outcome import Outcome, Place
 from waggle.ranking.verdicts import Verdict
@@ -226,7 +226,7 @@ def _build_candidate_rows(
     return rows
 
 
-def _find_candidate_commit(context: Context, candidate: Standing) -> str | None:
+def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str | None:
     """Return a candidate's commit or tree, or None if it is text or not on this device."""
     try:
         return resolve_candidate_revision(context, candidate)
@@ -234,13 +234,13 @@ def _find_candidate_commit(context: Context, candidate: Standing) -> str | None:
         return candidate.commit
 
 
-def _decode_candidate_text(candidate: Standing) -> str:
+def _decode_candidate_text(candidate: BallotCandidate) -> str:
     """Return a candidate's text, or the names of its files."""
     content = msgspec.json.decode(candidate.content)
     return content if isinstance(content, str) else "\n".join(content or ())
 
 
-def _iter_candidate_warnings(candidate: Standing, run: Run | None) -> Iterator[str]:
+def _iter_candidate_warnings(candidate: BallotCandidate, run: Run | None) -> Iterator[str]:
     if candidate.rejected is not None:
         yield "rejected"
     if candidate.checks.cheated_test:
@@ -295,7 +295,7 @@ _LINE_COUNT_CACHE: dict[tuple[str, str | None, str], str] = {}
 _LINE_COUNT_CACHE_MAX = 10_000
 
 
-def _format_change_sizes(context: Context, ranked: Sequence[Standing]) -> list[str]:
+def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
     """Return the added and removed line counts of each candidate, or else its size."""
     common_dir = context.repository.common_dir
     if len(_LINE_COUNT_CACHE) > _LINE_COUNT_CACHE_MAX:

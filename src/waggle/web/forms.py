@@ -47,7 +47,7 @@ _FREE_ATTEMPTS = 2
 _BACKOFF_S_MAX = 60.0
 
 
-class Action(Struct, kw_only=True):
+class FormAction(Struct, kw_only=True):
     """A command that the user started from the web UI."""
 
     key: str
@@ -73,7 +73,7 @@ class ActionRunner:
 
     def __init__(self, open_context: OpenContext) -> None:
         self._open_context = open_context
-        self._actions: dict[str, Action] = {}
+        self._actions: dict[str, FormAction] = {}
         self._lock = threading.Lock()
         self._threads = CancellableThread()
         self._failed_attempts = 0
@@ -85,7 +85,7 @@ class ActionRunner:
         self._threads.stop_all()
 
     @property
-    def running(self) -> list[Action]:
+    def running(self) -> list[FormAction]:
         """The actions that are still running."""
         with self._lock:
             return [action for action in self._actions.values() if action.status == "running"]
@@ -95,7 +95,7 @@ class ActionRunner:
         trials = [(item.key, item.events) for item in self.running if item.name == "try"]
         return str(hash(repr(trials)))
 
-    def list_running_and_recent(self, recent_key: str) -> list[Action]:
+    def list_running_and_recent(self, recent_key: str) -> list[FormAction]:
         """Return copies of the running actions and of the action whose key is `recent_key`."""
         with self._lock:
             return [
@@ -104,7 +104,7 @@ class ActionRunner:
                 if action.status == "running" or key == recent_key
             ]
 
-    def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> Action:
+    def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> FormAction:
         """Run a form's command, and return when it ends or after RESPONSE_WAIT_S.
 
         Raises `usage` if the web UI has no form for `name`.
@@ -134,12 +134,12 @@ class ActionRunner:
 
     def start_action(
         self, key: str, name: str, work: Callable[[Context], Sequence[str]], *, writes: bool = False
-    ) -> Action:
+    ) -> FormAction:
         """Start `work` in the background, once for each key. `work` returns the output lines."""
         with self._lock:
             if key in self._actions:
                 return self._actions[key]
-            action = self._actions[key] = Action(key=key, name=name, started_ms=system.now_ms())
+            action = self._actions[key] = FormAction(key=key, name=name, started_ms=system.now_ms())
             finished = [other for other in self._actions.values() if other.status != "running"]
             for expired in finished[:-HISTORY_MAX]:
                 del self._actions[expired.key]

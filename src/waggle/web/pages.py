@@ -13,13 +13,13 @@ from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.commands.landing.land import next_
-from waggle.commands.landing.output import BranchShape, TaskStanding, list_unfinished_tasks
+from waggle.commands.landing.output import BranchShape, QueuedTaskState, list_unfinished_tasks
 from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.results.review_diff import read_review_diff
 from waggle.commands.status.attention import Needs
 from waggle.commands.tasks.listing import task_list
-from waggle.commands.worker.summary import DAY_MS, Morning, build_queue_summary
+from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.log.entry import format_writer
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs
@@ -118,7 +118,7 @@ def _swap_last_visit_time(context: Context, now_ms: int) -> int:
 
 
 def _format_headline(
-    attention: Needs, summary: Morning | None, pull_requests: Sequence[LinkedTask]
+    attention: Needs, summary: QueueSummary | None, pull_requests: Sequence[LinkedTask]
 ) -> str:
     """Return the most important status: a blocker, a problem, ready commits, or all clear.
 
@@ -144,7 +144,7 @@ def _format_headline(
     return open_pulls if count else "Nothing needs your attention."
 
 
-def _summarize_pending_decisions(summary: Morning) -> str:
+def _summarize_pending_decisions(summary: QueueSummary) -> str:
     """Summarize the pending reviews and questions, and the commits that are ready to land."""
     counts = (
         (len(summary.for_you), "candidate", "to review"),
@@ -238,7 +238,7 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
 class BranchNode(Struct, frozen=True, kw_only=True):
     """A candidate on the integration branch, with the candidates that depend on it."""
 
-    entry: TaskStanding
+    entry: QueuedTaskState
     size: str
     replacement: str
     """The author of the candidate that would replace it."""
@@ -268,14 +268,14 @@ def _build_dependency_tree(
     context: Context, integration_branch: BranchShape
 ) -> Sequence[BranchNode]:
     titles = {entry.task: entry.title for entry in integration_branch.results}
-    dependents_by_task: dict[str, list[TaskStanding]] = {}
+    dependents_by_task: dict[str, list[QueuedTaskState]] = {}
     for entry in integration_branch.results:
         dependents_by_task.setdefault(entry.stands_on[0] if entry.stands_on else "", []).append(
             entry
         )
     sized = {entry.task for entry in integration_branch.results[:SIZED_MAX]}
 
-    def build_node(entry: TaskStanding) -> BranchNode:
+    def build_node(entry: QueuedTaskState) -> BranchNode:
         dependents = [build_node(other) for other in dependents_by_task.get(entry.task, ())]
         is_sized = entry.task in sized
         return BranchNode(
@@ -290,13 +290,13 @@ def _build_dependency_tree(
     return [build_node(entry) for entry in dependents_by_task.get("", ())]
 
 
-def _format_change_size(context: Context, entry: TaskStanding) -> str:
+def _format_change_size(context: Context, entry: QueuedTaskState) -> str:
     if entry.commit is None or not context.space.objects.is_object_readable(entry.commit):
         return ""
     return format_change_size(context.repository, entry.base, entry.commit).partition(", ")[2]
 
 
-def _find_runner_up_author(context: Context, entry: TaskStanding) -> str:
+def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:
     """Return the author of the task's next best candidate, or an empty string."""
     places = [
         place.candidate for place in leaderboard.rank_candidates(context.space, entry.task).places

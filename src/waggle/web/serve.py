@@ -22,14 +22,17 @@ if TYPE_CHECKING:
 GRACE_S = 1
 
 
-class PageClosed(Model, frozen=True, kw_only=True):
+class WebUiStopped(Model, frozen=True, kw_only=True):
     """The result of `waggle web` after the server has stopped."""
 
     link: str
     """The URL that it served."""
 
 
-def _format_shutdown_message(_result: PageClosed) -> Iterator[str]:
+PageClosed = WebUiStopped  # the released name
+
+
+def _format_shutdown_message(_result: WebUiStopped) -> Iterator[str]:
     yield "The web UI has stopped. All commands work without it."
 
 
@@ -49,7 +52,7 @@ def web(
     demo: Annotated[
         bool, opt("create a sample project and race real repair agents on its bugs")
     ] = False,
-) -> PageClosed:
+) -> WebUiStopped:
     """Open the web UI.
 
     The web UI shows what needs your attention and lets you review, approve and land candidates.
@@ -67,7 +70,7 @@ def web(
     url = f"http://127.0.0.1:{listener.getsockname()[1]}/{secret}/"
     _protect_process_memory()
     _run_server(context, listener, secret, url, on_start)
-    return PageClosed(link=url)
+    return WebUiStopped(link=url)
 
 
 def _prompt_to_set_key_passphrase(context: Context) -> None:

@@ -29,7 +29,7 @@ from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.utils.text import escape_invisible, format_test_name, shorten_id
-from waggle.web.forms import Action, ActionRunner
+from waggle.web.forms import ActionRunner, FormAction
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -170,7 +170,9 @@ class Site:
         with self.open_context() as context:
             self._in_doubt_effects = list_effects_in_doubt(context)
 
-    def render_page(self, context: Context, view: PageView, actions: Sequence[Action] = ()) -> str:
+    def render_page(
+        self, context: Context, view: PageView, actions: Sequence[FormAction] = ()
+    ) -> str:
         """Render `view` as HTML, with the status of `actions` above it."""
         attention = self.get_attention_items(context)
         values = {

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from waggle.agents.races.timeline import Lane, LanePhase, RaceTimeline, estimate_schedule
+from waggle.agents.races.timeline import AgentTimeline, LanePhase, RaceTimeline, estimate_schedule
 from waggle.utils.text import format_duration, format_size
 
 WIDTH, HEIGHT = 1000, 100
@@ -98,7 +98,7 @@ class _Chart:
             f"{top}H{self.format_x(end_ms)}V{bottom}H{self.format_x(begin_ms)}Z"
         )
 
-    def draw_lane(self, lane: Lane) -> dict[str, str]:
+    def draw_lane(self, lane: AgentTimeline) -> dict[str, str]:
         """Return the paths of a lane by name."""
 
         def draw_phase(phase: str, top: int = 0, bottom: int = HEIGHT) -> str:
@@ -127,7 +127,7 @@ class _Chart:
     def _get_phase_end(self, phase: LanePhase) -> int:
         return self.timeline.end_ms if phase.end_ms is None else phase.end_ms
 
-    def _draw_progress_steps(self, lane: Lane, phase: LanePhase) -> str:
+    def _draw_progress_steps(self, lane: AgentTimeline, phase: LanePhase) -> str:
         """Return a step path of the agent's progress during one working phase."""
         end_ms, path = self._get_phase_end(phase), ""
         for at_ms, level in self._iter_progress_levels(lane):
@@ -136,7 +136,7 @@ class _Chart:
                 path += f"H{self.format_x(at_ms)}V{HEIGHT - level}"
         return f"{path}H{self.format_x(end_ms)}V{HEIGHT}Z" if path else ""
 
-    def _iter_progress_levels(self, lane: Lane) -> Iterator[tuple[int, int]]:
+    def _iter_progress_levels(self, lane: AgentTimeline) -> Iterator[tuple[int, int]]:
         tests, base = self.timeline.tests, self.timeline.base or 0
         if tests is None:
             for checkpoint in lane.saved:
@@ -151,7 +151,7 @@ class _Chart:
             )
 
 
-def build_lane_labels(lanes: Sequence[Lane]) -> dict[str, str]:
+def build_lane_labels(lanes: Sequence[AgentTimeline]) -> dict[str, str]:
     """Return the live labels of each lane: its state, and reported and actual test counts."""
     labels = {}
     for lane in lanes:
@@ -162,7 +162,7 @@ def build_lane_labels(lanes: Sequence[Lane]) -> dict[str, str]:
     return labels
 
 
-def describe_lane_state(lane: Lane) -> str:
+def describe_lane_state(lane: AgentTimeline) -> str:
     """Return a one-word state for a lane, or its status if it ended unsuccessfully."""
     if lane.phase == "done" and lane.status not in {None, "done"}:
         return str(lane.status)
@@ -171,7 +171,7 @@ def describe_lane_state(lane: Lane) -> str:
     return _PHASE_LABELS.get(lane.phase, lane.phase)
 
 
-def _format_test_result(lane: Lane) -> str:
+def _format_test_result(lane: AgentTimeline) -> str:
     if lane.passed is not None:
         return f"{lane.passed}/{lane.tests}"
     return "" if lane.is_good is None else "pass" if lane.is_good else "fail"

@@ -258,7 +258,7 @@ SENSITIVE_FILE_KINDS = (
 """A path belongs to the first kind that matches it."""
 
 
-class Obeyed(Model, frozen=True, kw_only=True):
+class SensitiveFile(Model, frozen=True, kw_only=True):
     """A file that one of the user's tools obeys or runs."""
 
     path: str
@@ -266,9 +266,12 @@ class Obeyed(Model, frozen=True, kw_only=True):
     asks: bool
 
 
+Obeyed = SensitiveFile  # the released name
+
+
 def find_sensitive_files(
     changes: Iterable[FileChange], read_blob: Callable[[str], bytes]
-) -> list[Obeyed]:
+) -> list[SensitiveFile]:
     """Return the changed files that the user's tools would obey or run."""
     sensitive_files = []
     for change in changes:
@@ -281,7 +284,7 @@ def find_sensitive_files(
             classification = "is now executable", False
         if classification is not None:
             sensitive_files.append(
-                Obeyed(
+                SensitiveFile(
                     path=to_display_path(change.path), why=classification[0], asks=classification[1]
                 )
             )
@@ -290,7 +293,7 @@ def find_sensitive_files(
 
 def find_sensitive_files_in_commit(
     repository: Repository, base: str | None, commit: str
-) -> list[Obeyed]:
+) -> list[SensitiveFile]:
     """Return the files changed by `commit` that the user's tools would obey or run."""
     return find_sensitive_files(
         list_file_changes(repository, base, commit),

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.git.remote_errors import Trouble, classify_remote_failure, make_remote_failure
+from waggle.git.remote_errors import RemoteProblem, classify_remote_failure, make_remote_failure
 from waggle.git.subprocess_git import Git
 from waggle.git.transport import build_noninteractive_env, create_remote_job
 from waggle.utils.process import Job
@@ -80,7 +80,7 @@ def push_objects(
     oids: Sequence[str],
     environ: Mapping[str, str],
     stall_s: float,
-) -> Trouble | None:
+) -> RemoteProblem | None:
     """Upload LFS objects for `remote`, and return the failure or None on success.
 
     Give up after `stall_s` seconds without progress. A limit on the total time would keep a large
@@ -114,7 +114,7 @@ def push_content_of_commits(
 
 def _run_lfs_push(
     repository: Repository, environ: Mapping[str, str], args: Sequence[str], stall_s: float
-) -> Trouble | None:
+) -> RemoteProblem | None:
     if environ.get("GIT_LFS_SKIP_PUSH", "").lower() in {"1", "true", "yes", "on"}:
         return None  # as in git-lfs's own hook
     with tempfile.NamedTemporaryFile(prefix="waggle-lfs-") as progress:

@@ -110,7 +110,7 @@ def test_documented_settings_are_valid(tmp_path: Path) -> None:
     offer = requests.load_offered_effects(str(tmp_path))["deploy"]
     assert requests.build_command(offer, ["version=1.4"]) == ["./deploy.sh", "1.4"]
     documented = tomllib.loads(text)["deploy"]
-    default = requests.Offer(run=())
+    default = requests.OfferedEffect(run=())
     assert (documented["approve"], tuple(documented["once"])) == (default.approve, default.once)
 
 

@@ -12,7 +12,7 @@ from tests.conftest import ANN, World
 
 from waggle.errors import WaggleError
 from waggle.ledger import requests
-from waggle.ledger.requests import BACKOFF_MS, Coordinator, Offer, build_command
+from waggle.ledger.requests import BACKOFF_MS, Coordinator, OfferedEffect, build_command
 from waggle.log.sshsig import sign_message
 from waggle.space import Draft
 from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
@@ -170,7 +170,9 @@ def test_unapproved_request_is_not_run(
 
 
 def test_values_fill_placeholders_and_never_add_arguments() -> None:
-    offer = Offer(run=("deploy", "--to={where}", "{what}"), values={"where": "[^ ]*", "what": ".*"})
+    offer = OfferedEffect(
+        run=("deploy", "--to={where}", "{what}"), values={"where": "[^ ]*", "what": ".*"}
+    )
     assert build_command(offer, ["what=a b", "where="]) == ["deploy", "--to=", "a b"]
     assert build_command(offer, []) == ["deploy", "--to=", ""]
     for wrong in (["what=1", "what=2"], ["other=1"], ["where=a b"]):

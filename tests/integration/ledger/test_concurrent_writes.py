@@ -15,7 +15,7 @@ from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import create_hub
 from tests.support.ledger.linearizability_oracle import RegisterOperation, is_linearizable
 
-from waggle.ledger.linearizability import Access, find_violations
+from waggle.ledger.linearizability import KeyAccess, find_violations
 
 LINEARIZABLE = {
     "in turn": [
@@ -87,16 +87,16 @@ def read_operations(path: Path) -> Iterator[RegisterOperation]:
             yield RegisterOperation(int(began), int(ended), int(results[0]))
 
 
-def convert_to_accesses(operations: list[RegisterOperation]) -> Iterator[Access]:
+def convert_to_accesses(operations: list[RegisterOperation]) -> Iterator[KeyAccess]:
     """Yield the operations for `find_violations`, which are all except the refused swaps."""
     for index, operation in enumerate(operations):
         if operation.new is None:
-            yield Access(
+            yield KeyAccess(
                 by=str(index), start=operation.start, end=operation.end, version=operation.old
             )
         elif operation.response != "no":
             end = operation.end if operation.response == "yes" else None
-            yield Access(
+            yield KeyAccess(
                 by=str(index), start=operation.start, end=end, does="write", version=operation.new
             )
 

@@ -16,9 +16,9 @@ from tests.conftest import git
 from tests.support.ledger.ledger_hosts import Device, create_hub
 
 from waggle.commands.context import Context
-from waggle.commands.device.doctor import Examined, doctor
+from waggle.commands.device.doctor import DoctorReport, doctor
 from waggle.ledger import factory
-from waggle.ledger.linearizability import Access, find_violations
+from waggle.ledger.linearizability import KeyAccess, find_violations
 from waggle.system import create_runtime
 
 SECONDS = 3
@@ -58,7 +58,7 @@ echo "rate limit exceeded; try again in 2 seconds"
 exit 1"""
 
 
-def run_probe(device: Device, report_progress: Callable[[str], None] = print) -> Examined:
+def run_probe(device: Device, report_progress: Callable[[str], None] = print) -> DoctorReport:
     call = Context(
         cwd=str(device.directory),
         environ=os.environ,
@@ -71,7 +71,7 @@ def run_probe(device: Device, report_progress: Callable[[str], None] = print) ->
         call.close()
 
 
-def format_diagnoses(report: Examined) -> str:
+def format_diagnoses(report: DoctorReport) -> str:
     return "\n".join(f"{item.severity}: {item.what}" for item in report.diagnoses)
 
 
@@ -88,7 +88,7 @@ def test_correct_host_passes(tmpfs_path: Path) -> None:
     assert "races" in progress[-1]
     assert not list_scratch_refs(hub_path)
     path = Path(report.diagnoses[-1].what.split("recorded in ")[1].rpartition(", ")[0])
-    history = [Access(**json.loads(row)) for row in path.read_text().splitlines()]
+    history = [KeyAccess(**json.loads(row)) for row in path.read_text().splitlines()]
     assert {item.does for item in history} == {"read", "write"}
     assert find_violations(history) == []
 

@@ -12,7 +12,7 @@ from tests.conftest import ANN, World, rebind_key_to_journal
 
 from waggle.audit import verify_logs
 from waggle.git.remote import Remote
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.transport import Transport
 from waggle.logstore import archive
 from waggle.logstore.commit import format_log_ref
@@ -207,10 +207,10 @@ def test_no_ref_is_deleted_if_the_host_refuses_or_hides_the_archive(
 def test_a_fetch_finds_logs_that_are_archived_while_it_runs(
     fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fetch_refs: Callable[..., Trouble | None] = Transport._fetch_refs  # noqa: SLF001
+    fetch_refs: Callable[..., RemoteProblem | None] = Transport._fetch_refs  # noqa: SLF001
     calls = []
 
-    def archive_then_fetch(*args: object) -> Trouble | None:
+    def archive_then_fetch(*args: object) -> RemoteProblem | None:
         calls.append(fleet.archive(fleet.lead))
         return fetch_refs(*args)
 

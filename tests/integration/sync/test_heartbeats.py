@@ -18,7 +18,7 @@ from waggle.space import LocalSpace
 from waggle.state.presence import compute_presences
 from waggle.store.heartbeats import HeartbeatStore
 from waggle.sync.git_sync import Exchanged, GitSync
-from waggle.sync.heartbeats import HEARTBEATS_FILE, Carried, get_own_signed_record
+from waggle.sync.heartbeats import HEARTBEATS_FILE, HeartbeatsExchanged, get_own_signed_record
 from waggle.utils.clock import DRIFT_MS_MAX
 
 
@@ -40,7 +40,7 @@ def sync_remotes(
 
 def sync_heartbeats(
     space: LocalSpace, remote: Remote, hidden: frozenset[str] = frozenset()
-) -> Carried:
+) -> HeartbeatsExchanged:
     (report,) = sync_remotes(space, remote, hidden=hidden)
     assert report.trouble is None
     return report.beats
@@ -72,7 +72,9 @@ def test_heartbeats_arrive_expire_and_resume(world: World, hub: Remote) -> None:
     space_a, space_b = world.open_space("one"), world.open_space("two")
     write_heartbeat(space_a, "ann")
     write_heartbeat(space_a, "bob", lease=600)
-    assert sync_heartbeats(space_a, hub) == Carried(fresh=0, refused={}, pushed=True, trouble=None)
+    assert sync_heartbeats(space_a, hub) == HeartbeatsExchanged(
+        fresh=0, refused={}, pushed=True, trouble=None
+    )
     assert sync_heartbeats(space_b, hub).fresh == 2
     assert read_states(space_b) == {"ann": "alive", "bob": "alive"}
     world.clock.advance_ms(60_001)

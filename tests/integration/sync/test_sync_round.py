@@ -16,13 +16,13 @@ from waggle.git.transport import FetchResult, PushResult, RefPushResult
 from waggle.sync.receive import ReceiveResult
 from waggle.sync.sync_round import (
     PUSHES_MAX,
-    Check,
-    CheckResult,
+    CheckOwnLogs,
     ConditionalPush,
     ConditionalPushResult,
     Done,
     Fetch,
     LocalTips,
+    OwnLogsResult,
     Push,
     Receive,
     SyncRound,
@@ -145,7 +145,9 @@ class Simulation:
             elif isinstance(action, Receive):
                 result = store.receive(remote_tips)
             else:
-                assert not isinstance(action, Check | ConditionalPush), "these rounds fetch first"
+                assert not isinstance(action, CheckOwnLogs | ConditionalPush), (
+                    "these rounds fetch first"
+                )
                 result = self.execute_action(store, action)
                 if result == FetchResult(failure=None):
                     remote_tips = dict(self.hub.refs)
@@ -262,8 +264,8 @@ def test_send_does_not_wait_twice_for_a_silent_remote() -> None:
 
 def test_sync_receives_from_a_host_that_throttles_its_push() -> None:
     sync_round, tips = SyncRound(order="send_first"), LocalTips("a", {"a": "a:xx"})
-    assert fail_conditional_push(sync_round, "limited", tips) == Check()
-    assert sync_round.next_action(CheckResult(remote_tips={"a": "a:x"}), tips) == Fetch()
+    assert fail_conditional_push(sync_round, "limited", tips) == CheckOwnLogs()
+    assert sync_round.next_action(OwnLogsResult(remote_tips={"a": "a:x"}), tips) == Fetch()
     assert sync_round.next_action(FetchResult(failure=None), tips) == Receive()
     assert sync_round.next_action(ReceiveResult(remote_tips={"a": "a:x"}), tips) == Done()
     assert sync_round.error == make_remote_failure("limited", "")
@@ -272,5 +274,5 @@ def test_sync_receives_from_a_host_that_throttles_its_push() -> None:
 def test_distrusted_device_does_not_push_its_log() -> None:
     sync_round = SyncRound(hidden=frozenset("a"), order="send_only")
     tips = LocalTips("a", {"a": "a:x"})
-    assert sync_round.next_action(None, tips) == Check()
-    assert sync_round.next_action(CheckResult(), tips) == Done()
+    assert sync_round.next_action(None, tips) == CheckOwnLogs()
+    assert sync_round.next_action(OwnLogsResult(), tips) == Done()

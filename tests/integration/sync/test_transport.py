@@ -27,7 +27,7 @@ from tests.support.sync.hosts import http_host, write_self_signed_certificate
 
 from waggle.errors import WaggleError
 from waggle.git.remote import LocalState, Remote
-from waggle.git.remote_errors import FailureKind, Trouble
+from waggle.git.remote_errors import FailureKind, RemoteProblem
 from waggle.git.small_packs import SMALL_PACKS_MAX
 from waggle.git.subprocess_git import REPOSITORY_ENV_VARS, Git
 from waggle.git.transport import Transport
@@ -217,13 +217,13 @@ def test_sync_honors_the_same_variables_as_git_push(
             name="hub", location=host.address(hub.name), cache_key="hub", prefix="refs/waggle"
         )
         for name, value in (("GIT_SSL_CAINFO", ca_file), ("GIT_SSL_NO_VERIFY", "1")):
-            assert isinstance(make_transport(local_repo).list_refs(remote, [LOGS]), Trouble)
+            assert isinstance(make_transport(local_repo).list_refs(remote, [LOGS]), RemoteProblem)
             monkeypatch.setenv(name, value)
-            assert not isinstance(make_transport(local_repo).list_refs(remote, [LOGS]), Trouble), (
-                name
-            )
+            assert not isinstance(
+                make_transport(local_repo).list_refs(remote, [LOGS]), RemoteProblem
+            ), name
             monkeypatch.setenv("GIT_ALLOW_PROTOCOL", "ssh")
-            assert isinstance(make_transport(local_repo).list_refs(remote, [LOGS]), Trouble)
+            assert isinstance(make_transport(local_repo).list_refs(remote, [LOGS]), RemoteProblem)
             monkeypatch.delenv("GIT_ALLOW_PROTOCOL")
             monkeypatch.delenv(name)
 
@@ -270,7 +270,7 @@ def test_address_is_never_run_as_a_command(
     )
     git_transport = make_transport(local_repo, 5)
     assert git_transport.fetch(remote, [LOGS], LocalState()).failure is not None
-    assert isinstance(git_transport.list_refs(remote, [LOGS]), Trouble)
+    assert isinstance(git_transport.list_refs(remote, [LOGS]), RemoteProblem)
     oid = create_commit(local_repo, "x")
     pushed = git_transport.push(remote, {f"refs/waggle/main/{format_replica_id(1)}": oid})
     assert pushed.failure is not None
@@ -436,7 +436,7 @@ def test_oversized_response_is_aborted(
         write_log(hub, number)
     monkeypatch.setattr("waggle.utils.process.STDOUT_BYTES_MAX", 500)
     result = make_transport(local_repo).list_refs(make_remote(hub), [LOGS])
-    assert isinstance(result, Trouble)
+    assert isinstance(result, RemoteProblem)
     assert result.kind == "hostile"
 
 

@@ -25,7 +25,7 @@ from waggle.git.remote import (
     compute_mirror_after_fetch,
     list_log_refs,
 )
-from waggle.git.remote_errors import FailureKind, Trouble, make_remote_failure
+from waggle.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
 from waggle.git.repo import Repo
 from waggle.git.transport import FetchResult, PushResult, RefPushResult, Transport
 
@@ -137,7 +137,7 @@ class MemoryTransport:
     def cancel(self) -> None:
         """Do nothing, since nothing runs in the background."""
 
-    def list_refs(self, remote: Remote, prefixes: Sequence[str]) -> dict[str, str] | Trouble:
+    def list_refs(self, remote: Remote, prefixes: Sequence[str]) -> dict[str, str] | RemoteProblem:
         """Return the remote's refs whose names start with one of `prefixes`."""
         hub = cast("MemoryRepo | None", self._hubs.get(remote.location))
         if hub is None:

@@ -102,7 +102,7 @@ class Device:
 
     # --- reading ---------------------------------------------------------------------------------
 
-    def read_links(self) -> dict[int, forge_state.IssueLink]:
+    def read_links(self) -> dict[int, forge_state.TaskIssueLink]:
         """Return the link of each issue's task, and check that no issue has two."""
         round_ = self.open_round()
         links = round_.read_links(round_.get_trusted_replicas()).values()

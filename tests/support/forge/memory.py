@@ -18,8 +18,8 @@ from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, Rev
 from waggle.forge.errors import ForgeError, ForgeFailure, make_missing_label_error
 from waggle.forge.model import (
     Access,
-    Check,
     CheckState,
+    CiCheck,
     Comment,
     CommitStatus,
     ForgeLocation,
@@ -51,7 +51,7 @@ class ForgeState:
     edits: dict[int, list[tuple[int, str]]] = field(default_factory=dict)
     comments: dict[int, list[Comment]] = field(default_factory=dict)
     reviews: dict[int, list[Review]] = field(default_factory=dict)
-    checks: dict[str, dict[str, Check]] = field(default_factory=dict)
+    checks: dict[str, dict[str, CiCheck]] = field(default_factory=dict)
     logs: dict[str, str] = field(default_factory=dict)
 
 
@@ -237,7 +237,7 @@ class MemoryForge:
     ) -> None:
         log_id = str(self.tick()) if log else ""
         self.state.logs[log_id] = log
-        check = Check(name=name, state=state, description=description, log_id=log_id)
+        check = CiCheck(name=name, state=state, description=description, log_id=log_id)
         self.state.checks.setdefault(commit, {})[name] = check
 
     def merge_pull_request(self, number: int) -> None:
@@ -413,11 +413,11 @@ class MemoryDriver:
     def list_reviews(self, pull: PullRequest) -> list[Review]:
         return list(self._authorize().reviews.get(pull.number, ()))
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         checks = self._authorize().checks.get(pull.head, {})
         return [checks[name] for name in sorted(checks)]
 
-    def read_check_log(self, check: Check) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         return self._authorize().logs.get(check.log_id, "")
 
     def can_set_status(self, pull: PullRequest) -> bool:

@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from waggle.forge import pull_actions
 from waggle.forge.actions import Action, AddLabel, AppendEntries, PostComment
-from waggle.forge.model import Check, CommitStatus, PullRequest, Review
+from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
 from waggle.forge.pull_description import wrap_text
 from waggle.forge.pull_model import (
     STATUS_NAME,
-    Change,
-    Head,
+    BranchChange,
+    BranchHead,
     Lane,
     ObservedPull,
     Offer,
@@ -36,7 +36,7 @@ class PullSimulation:
         self._ids = (f"{number:040x}" for number in itertools.count(1))
         self.candidates = {format_issue_branch(issue): next(self._ids) for issue in ISSUES}
         self.dropped: set[str] = set()
-        self.heads: dict[str, Head] = {}
+        self.heads: dict[str, BranchHead] = {}
         self.pulls: dict[int, ObservedPull] = {}
         self.records: dict[int, ForgePull] = {}
         self.feedback: list[ForgeFeedback] = []
@@ -59,7 +59,9 @@ class PullSimulation:
         return Lane(
             branch=branch,
             issue=issue,
-            offer=None if is_over else Offer(changes=(Change(branch, self.candidates[branch]),)),
+            offer=None
+            if is_over
+            else Offer(changes=(BranchChange(branch, self.candidates[branch]),)),
             withdrawal="it is over" if is_over else "",
             is_notice_posted=head is not None and f"foreign-branch-{head.commit}" in self.comments,
             remote_head=head,
@@ -73,14 +75,14 @@ class PullSimulation:
             self.pulls[number], pull=replace(self.pulls[number].pull, **changes)
         )
 
-    def _move_branch(self, branch: str, head: Head) -> None:
+    def _move_branch(self, branch: str, head: BranchHead) -> None:
         self.heads[branch] = head
         for item in self.list_open():
             if item.pull.branch == branch:
                 self.pulls[item.pull.number] = replace(item, head=head, checks=())
                 self._edit_pull(item.pull.number, head=head.commit)
 
-    def _report(self, number: int, check: Check) -> None:
+    def _report(self, number: int, check: CiCheck) -> None:
         others = (item for item in self.pulls[number].checks if item.name != check.name)
         self.pulls[number] = replace(self.pulls[number], checks=(*others, check))
 
@@ -93,7 +95,7 @@ class PullSimulation:
             old = self.heads.get(action.branch)
             assert action.expected == (old.commit if old else "")
             assert old is None or old.is_own
-            head = Head(commit=next(self._ids), changes=action.offer.changes)
+            head = BranchHead(commit=next(self._ids), changes=action.offer.changes)
             self._move_branch(action.branch, head)
         elif isinstance(action, pull_actions.OpenPullRequest):
             self._open(action.branch, action.offer)
@@ -102,7 +104,9 @@ class PullSimulation:
         elif isinstance(action, pull_actions.ClosePullRequest):
             self._edit_pull(action.number, state="closed")
         elif isinstance(action, pull_actions.SetStatus):
-            check = Check(name=STATUS_NAME, state="success", description=action.status.description)
+            check = CiCheck(
+                name=STATUS_NAME, state="success", description=action.status.description
+            )
             assert check not in self.pulls[action.pull.number].checks
             self._report(action.pull.number, check)
         elif isinstance(action, pull_actions.CommentOnIssue):
@@ -143,7 +147,7 @@ class PullSimulation:
         weights = {"ci": 10, "review": 10, "revise": 14, "closed": 2, "merged": 0.3, "push": 0.5}
         (event,) = rng.choices(list(weights), list(weights.values()))
         if event == "ci":
-            self._report(number, Check(name=rng.choice("ab"), state="failure"))
+            self._report(number, CiCheck(name=rng.choice("ab"), state="failure"))
         elif event == "review":
             review = Review(id=next(self._ids), author="a", state="changes_requested", body="No")
             self.pulls[number] = replace(observed, reviews=(*observed.reviews, review))

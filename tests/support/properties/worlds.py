@@ -21,7 +21,7 @@ from waggle.log.chain import make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import format_public_key, sign_message
-from waggle.ranking.candidates import Brought, Candidate
+from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
@@ -51,7 +51,7 @@ from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.utils.ids import REPLICA_CHARS, derive_replica_id
-from waggle.view.trust import DECISION_KINDS, Admit, Distrust, Hear, Trust, TrustDecision
+from waggle.view.trust import DECISION_KINDS, Admit, AdoptOperator, Distrust, Trust, TrustDecision
 
 START_MS = 1_767_225_600_000
 SPACE = "main"
@@ -360,7 +360,9 @@ def _distrust(world: EntryGenerator) -> TrustDecision:
 def _accept_operator(world: EntryGenerator) -> TrustDecision:
     """Accept an existing operator's key or an invalid one. test_admission.py covers the rest."""
     keys = (format_public_key(public(10)), format_public_key(public(11)), "nobody")
-    return _trust_decision(world, lambda fields: Hear(signer=world.random.choice(keys), **fields))
+    return _trust_decision(
+        world, lambda fields: AdoptOperator(signer=world.random.choice(keys), **fields)
+    )
 
 
 def _admit(world: EntryGenerator) -> TrustDecision:
@@ -372,8 +374,8 @@ def _admit(world: EntryGenerator) -> TrustDecision:
     return _trust_decision(world, make)
 
 
-def _attached_commits(world: EntryGenerator) -> Brought:
-    return Brought(commits=tuple(world.random.sample(COMMITS, k=1)))
+def _attached_commits(world: EntryGenerator) -> AttachedCommits:
+    return AttachedCommits(commits=tuple(world.random.sample(COMMITS, k=1)))
 
 
 def _checkpoint(world: EntryGenerator) -> Checkpoint:
@@ -550,7 +552,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TaskRenew: task_entries.renew,
     TaskRelease: task_entries.release,
     Candidate: _candidate,
-    Brought: _attached_commits,
+    AttachedCommits: _attached_commits,
     Vote: _vote,
     Check: _check,
     VerdictRecord: _verdict,
@@ -587,7 +589,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     Trust: _trust,
     Distrust: _distrust,
     Admit: _admit,
-    Hear: _accept_operator,
+    AdoptOperator: _accept_operator,
     EffectRequest: _request,
     EffectApproval: _approval,
     EffectEnd: _ended,

@@ -8,7 +8,7 @@ from tests.support.forge.scripted import Reply, run_scripted_server
 from waggle.errors import WaggleError
 from waggle.forge.detect import detect_forge
 from waggle.forge.http import HttpOptions
-from waggle.forge.http_transport import Transport
+from waggle.forge.http_transport import HttpTransport
 from waggle.forge.model import ForgeKind, ForgeLocation
 
 OPTIONS = HttpOptions(now_ms=lambda: 0, sleep_s=lambda _seconds: None)
@@ -17,7 +17,7 @@ MISSING = Reply(status=404)
 
 @pytest.fixture
 def _offline(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Transport, "exchange", lambda *_: pytest.fail("a request was made"))
+    monkeypatch.setattr(HttpTransport, "exchange", lambda *_: pytest.fail("a request was made"))
 
 
 @pytest.mark.usefixtures("_offline")

@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from waggle.forge.model import Check, CommitStatus, PullRequest, Review
+from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
 from waggle.forge.pull_description import wrap_text
 from waggle.forge.pull_model import (
     BATCH_BRANCH,
     STATUS_NAME,
-    Change,
-    Head,
+    BranchChange,
+    BranchHead,
     Lane,
     ObservedPull,
     Offer,
@@ -23,15 +23,18 @@ from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 SETTINGS = ForgeSettings(kind="gitea", url="https://forge.test", repository="a/b")
 BRANCH = "waggle/issue-1"
-OFFER, REVISION = Offer(changes=(Change("t", "a1"),)), Offer(changes=(Change("t", "a2"),))
-LARGER = Offer(changes=(*OFFER.changes, Change("u", "b1")))
-HEAD = Head(commit="h", changes=OFFER.changes)
+OFFER, REVISION = (
+    Offer(changes=(BranchChange("t", "a1"),)),
+    Offer(changes=(BranchChange("t", "a2"),)),
+)
+LARGER = Offer(changes=(*OFFER.changes, BranchChange("u", "b1")))
+HEAD = BranchHead(commit="h", changes=OFFER.changes)
 PULL = PullRequest(
     number=7, title="", body=wrap_text(OFFER, ""), branch=BRANCH, base="main", head="h"
 )
 RECORD = ForgePull(task="t", candidate="a1", number=7, branch=BRANCH, head="h")
-RED, RUNNING = Check(name="unit", state="failure"), Check(name="lint", state="pending")
-CONFLICT = Check(name=STATUS_NAME, state="failure", description="conflicts with main")
+RED, RUNNING = CiCheck(name="unit", state="failure"), CiCheck(name="lint", state="pending")
+CONFLICT = CiCheck(name=STATUS_NAME, state="failure", description="conflicts with main")
 TESTED = CommitStatus(name=STATUS_NAME, state="success", description="tested")
 REQUEST = Review(id="1", author="ann", state="changes_requested", body="No")
 APPROVAL = Review(id="2", author="ann", state="approved")
@@ -44,11 +47,11 @@ TAKE_OVER = ["comment that a person has taken it over", NOTE]
 
 
 def make_lane(
-    *, pull: PullRequest | None = PULL, head: Head | None = HEAD, **fields: object
+    *, pull: PullRequest | None = PULL, head: BranchHead | None = HEAD, **fields: object
 ) -> Lane:
     """Return a lane whose pull request is up to date, apart from the arguments."""
     names = fields.keys() & set(ObservedPull.__struct_fields__)
-    observed = ObservedPull(pull=pull or PULL, head=head or Head(commit="h"))
+    observed = ObservedPull(pull=pull or PULL, head=head or BranchHead(commit="h"))
     observed = replace(observed, **{name: fields.pop(name) for name in names})
     lane = Lane(branch=BRANCH, issue=1, offer=OFFER, remote_head=head)
     if pull is not None:
@@ -89,10 +92,12 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "conflict": (make_lane(head=replace(HEAD, has_conflicts=True)), [PUSH]),
     "being rebased": (make_lane(head=replace(HEAD, has_conflicts=True), offer=None), []),
     "branch deleted": (make_lane(head=None), [PUSH]),
-    "force-pushed": (make_lane(head=Head(commit="x", is_own=False), offer=REVISION), TAKE_OVER),
+    "force-pushed": (
+        make_lane(head=BranchHead(commit="x", is_own=False), offer=REVISION), TAKE_OVER
+    ),
     "other base": (make_lane(pull=replace(PULL, base="v1")), TAKE_OVER),
     "dropped after a person's push": (
-        make_lane(head=Head(commit="x", is_own=False), offer=None, withdrawal="gone"),
+        make_lane(head=BranchHead(commit="x", is_own=False), offer=None, withdrawal="gone"),
         TAKE_OVER,
     ),
     "merged into another base": (

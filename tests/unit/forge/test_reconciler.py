@@ -13,7 +13,7 @@ from tests.support.forge.world import BOT, OUTSIDER
 
 from waggle.forge.lease import LEASE_S, ForgeLease
 from waggle.forge.model import Comment, Issue, PullRequest
-from waggle.forge.reconciler import Step
+from waggle.forge.reconciler import ReportedAction
 from waggle.ledger.effects import CLOCK_SKEW_MS
 
 EXPIRY_MS = LEASE_S * 1000 + CLOCK_SKEW_MS
@@ -52,8 +52,8 @@ def test_dry_and_idle_rounds_write_nothing(forge: MemoryForge, devices: list[Dev
     before = describe_state(forge, device)
     planned = device.reconcile(dry_run=True).planned
     assert planned == (
-        Step(subject="issue #1", action="add the task 'Add a total'"),
-        Step(subject="issue #2", action="ask a maintainer to approve the text"),
+        ReportedAction(subject="issue #1", action="add the task 'Add a total'"),
+        ReportedAction(subject="issue #2", action="ask a maintainer to approve the text"),
     )
     assert describe_state(forge, device) == before
     assert device.reconcile().done == planned

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.transport import parse_push_porcelain
 
 HOOK = "pre-receive hook declined"
 
 
-def classify(message: str, summary: str) -> Trouble:
+def classify(message: str, summary: str) -> RemoteProblem:
     stderr = "".join(f"remote: {line}        \n" for line in message.splitlines())
     stdout = f"To host\n!\tabc:refs/heads/main\t[remote rejected] ({summary})\nDone\n"
     failure = parse_push_porcelain(stdout, stderr)["refs/heads/main"]

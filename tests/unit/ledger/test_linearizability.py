@@ -8,13 +8,13 @@ from collections.abc import Sequence
 
 import pytest
 
-from waggle.ledger.linearizability import Access, find_violations
+from waggle.ledger.linearizability import KeyAccess, find_violations
 
 HISTORIES = 20_000
 
 
 def is_linearizable_by_search(
-    remaining: Sequence[Access], version: int = 0, value: str = ""
+    remaining: Sequence[KeyAccess], version: int = 0, value: str = ""
 ) -> bool:
     """Try every order. Any access that started before the first response may come next."""
     if all(access.end is None for access in remaining):
@@ -34,9 +34,9 @@ def is_linearizable_by_search(
     return False
 
 
-def generate_history(rng: random.Random) -> list[Access]:
+def generate_history(rng: random.Random) -> list[KeyAccess]:
     """Return a small history that is usually valid and sometimes has one response changed."""
-    version, value, now, history = 0, "", 0, list[Access]()
+    version, value, now, history = 0, "", 0, list[KeyAccess]()
     for number in range(rng.randrange(1, 7)):
         now += rng.randrange(3)
         kind = rng.choice(("read", "write", "write"))
@@ -52,7 +52,7 @@ def generate_history(rng: random.Random) -> list[Access]:
         if kind == "write" and not access_version:
             access_version, access_value = 1, "a"
         history.append(
-            Access(
+            KeyAccess(
                 by=str(number),
                 start=now - rng.randrange(3),
                 end=None if is_open else now + rng.randrange(3),
@@ -74,12 +74,12 @@ def test_checker_agrees_with_exhaustive_search() -> None:
     assert min(outcomes.values()) > HISTORIES / 10, outcomes
 
 
-def make_write(start: int, end: int | None, version: int, value: str = "") -> Access:
-    return Access(by="ann", start=start, end=end, does="write", version=version, value=value)
+def make_write(start: int, end: int | None, version: int, value: str = "") -> KeyAccess:
+    return KeyAccess(by="ann", start=start, end=end, does="write", version=version, value=value)
 
 
-def make_read(start: int, end: int, version: int, value: str = "") -> Access:
-    return Access(by="bob", start=start, end=end, version=version, value=value)
+def make_read(start: int, end: int, version: int, value: str = "") -> KeyAccess:
+    return KeyAccess(by="bob", start=start, end=end, version=version, value=value)
 
 
 @pytest.mark.parametrize(
@@ -96,11 +96,11 @@ def make_read(start: int, end: int, version: int, value: str = "") -> Access:
         ([make_read(0, 1, 1)], "unwritten", 0),
     ],
 )
-def test_violation_is_classified(history: list[Access], kind: str, late: int) -> None:
+def test_violation_is_classified(history: list[KeyAccess], kind: str, late: int) -> None:
     (fault,) = find_violations(history)
     assert (fault.kind, fault.late) == (kind, late)
 
 
 def test_keys_are_checked_independently() -> None:
-    history = [make_write(0, 1, 1), Access(by="bob", start=2, end=3, key="other")]
+    history = [make_write(0, 1, 1), KeyAccess(by="bob", start=2, end=3, key="other")]
     assert find_violations(history) == []

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from waggle.errors import WaggleError
-from waggle.ranking.ballot import Ballot, CheckSummary, Standing, VoteTally
+from waggle.ranking.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
 from waggle.ranking.outcome import RULED_OUT, parse_rule_expression, rank_candidates
 from waggle.ranking.rules import (
     DEFAULT_RULE,
@@ -24,8 +24,8 @@ from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compu
 A, B, C = ("aa" * 32, "bb" * 32, "cc" * 32)
 
 
-def make_candidate(candidate_id: str, **changes: object) -> Standing:
-    plain = Standing(
+def make_candidate(candidate_id: str, **changes: object) -> BallotCandidate:
+    plain = BallotCandidate(
         id=candidate_id,
         author=f"r/{candidate_id[:2]}",
         at=1,
@@ -58,7 +58,7 @@ PASSED, FAILED = CheckSummary(passed=1), CheckSummary(failed=1)
 
 def rank_ids(
     rule: str,
-    *candidates: Standing,
+    *candidates: BallotCandidate,
     rulings: tuple[RulingInForce, ...] = (),
     task: str = "t",
 ) -> list[str]:
@@ -540,7 +540,7 @@ def test_evidence_claims_no_total_once_the_stored_names_are_cut() -> None:
     assert list(iter_evidence_lines(whole, 1)) == ["failing tests: t0 and 2 more"]
 
 
-def describe_ranking(*candidates: Standing) -> tuple[str, str]:
+def describe_ranking(*candidates: BallotCandidate) -> tuple[str, str]:
     """Return the headline of the default ranking, and why its leader is ahead."""
     outcome = rank_candidates(Ballot("t", candidates), parse_rule_expression(DEFAULT_RULE))
     return outcome.said, outcome.places[0].reason

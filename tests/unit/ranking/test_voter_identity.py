@@ -8,7 +8,7 @@ from tests.conftest import World
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import ballot, candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import MUTATED_TESTS, Check
 from waggle.ranking.rules import get_test_result_sort_key
@@ -43,7 +43,7 @@ def record_test_run(
     space.append(Draft(body=body), RACE)
 
 
-def get_candidate(space: LocalSpace, candidate: str) -> Standing:
+def get_candidate(space: LocalSpace, candidate: str) -> BallotCandidate:
     task = candidates.get_task_id(space.refresh_view(), candidate)
     return leaderboard.load_ballot(space, task).get_candidate(candidate)
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.git.remote_errors import FailureKind, Trouble, make_remote_failure
+from waggle.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
 from waggle.sync.rate_limit import (
     HOSTED_INTERVAL_S,
     INTERVAL_S_MAX,
@@ -33,7 +33,7 @@ events = st.lists(
 pauses = st.floats(LOCAL_INTERVAL_S, 5000)
 
 
-def apply_outcomes(backoff: Backoff, outcomes: list[Trouble | None]) -> Backoff:
+def apply_outcomes(backoff: Backoff, outcomes: list[RemoteProblem | None]) -> Backoff:
     for outcome in outcomes:
         backoff = backoff.adjust_after_sync(outcome)
     return backoff
@@ -73,7 +73,7 @@ def test_interval_depends_on_the_host(address: str, interval_s: float) -> None:
 
 @given(interval_s=pauses, outcomes=events, jitter=st.floats(0, 1, exclude_max=True))
 def test_delay_stays_between_the_base_and_the_maximum(
-    interval_s: float, outcomes: list[Trouble | None], jitter: float
+    interval_s: float, outcomes: list[RemoteProblem | None], jitter: float
 ) -> None:
     delay_s = apply_outcomes(Backoff(base_interval_s=interval_s), outcomes).compute_delay_s(jitter)
     assert interval_s <= delay_s <= max(interval_s, INTERVAL_S_MAX) * (1 + JITTER)
@@ -90,7 +90,7 @@ def test_unreachable_remote_is_retried_soon(outcomes: list[FailureKind]) -> None
 
 @given(interval_s=pauses, outcomes=events, refused=events.filter(any))
 def test_failure_never_shortens_the_interval_and_successes_reset_it(
-    interval_s: float, outcomes: list[Trouble | None], refused: list[Trouble | None]
+    interval_s: float, outcomes: list[RemoteProblem | None], refused: list[RemoteProblem | None]
 ) -> None:
     backoff = apply_outcomes(Backoff(base_interval_s=interval_s), outcomes)
     slower = apply_outcomes(backoff, [outcome for outcome in refused if outcome is not None])
@@ -113,7 +113,7 @@ def test_rate_limit_response_backs_off_more_than_other_failures(
 
 @given(interval_s=pauses, outcomes=events, wait_s=st.integers(1, 4000))
 def test_delay_requested_by_the_host_is_honored(
-    interval_s: float, outcomes: list[Trouble | None], wait_s: int
+    interval_s: float, outcomes: list[RemoteProblem | None], wait_s: int
 ) -> None:
     backoff = apply_outcomes(
         Backoff(base_interval_s=interval_s),

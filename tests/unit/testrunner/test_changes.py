@@ -14,7 +14,7 @@ import pytest
 
 from waggle.git import locate
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner.changes import Change, ChangeSummary
+from waggle.testrunner.changes import ChangeSummary, TreeChange
 from waggle.testrunner.checkout import TreeEntry
 from waggle.testrunner.ecosystems.placeholders import add_placeholders
 from waggle.testrunner.file_tree import FileTree
@@ -66,7 +66,7 @@ def summarize_edits(
         FileTree({path: TreeEntry("100644", text) for path, text in files.items()}, str.encode)
         for files in (BASE, apply_edits(edits))
     )
-    return Change(before, after, [command], work_paths or WorkPaths()).summarize()
+    return TreeChange(before, after, [command], work_paths or WorkPaths()).summarize()
 
 
 INERT: list[Edits] = [

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from waggle.worktree.commits import ABSENT, LINK, FileChange
-from waggle.worktree.diff import EXECUTABLE, Obeyed, find_sensitive_files
+from waggle.worktree.diff import EXECUTABLE, SensitiveFile, find_sensitive_files
 
 PLAIN = "100644"
 
@@ -17,7 +17,7 @@ def classify_change(
     *,
     mode: str = PLAIN,
     old_mode: str = PLAIN,
-) -> Obeyed | None:
+) -> SensitiveFile | None:
     """Return the warning for a file that changes from `old` to `new`, if there is one."""
     change = FileChange(
         path=path,

@@ -81,7 +81,7 @@ class ClientConfig(Struct, kw_only=True):
         return re.search(f"^(?:{pattern})", self.summary, re.MULTILINE) is not None
 
 
-class Project(Struct, frozen=True, kw_only=True):
+class ProjectSettings(Struct, frozen=True, kw_only=True):
     """The user's checkout, and the client's settings files in it."""
 
     root: str
@@ -91,7 +91,11 @@ class Project(Struct, frozen=True, kw_only=True):
 
 
 def discover_client_config(
-    client: str, argv: Sequence[str], home: str, environ: Mapping[str, str], project: Project | None
+    client: str,
+    argv: Sequence[str],
+    home: str,
+    environ: Mapping[str, str],
+    project: ProjectSettings | None,
 ) -> ClientConfig:
     """Return the configuration of `client`, as the user's shell would start it with `argv`."""
     return _Collector(client, home, environ, project).collect(argv)
@@ -99,13 +103,13 @@ def discover_client_config(
 
 class _Collector:
     def __init__(
-        self, client: str, home: str, environ: Mapping[str, str], project: Project | None
+        self, client: str, home: str, environ: Mapping[str, str], project: ProjectSettings | None
     ) -> None:
         self.client = client
         self.spec = CLIENT_HOMES[client]
         self.home = home
         self.user_environ = environ
-        self.project = project or Project(root=os.devnull)
+        self.project = project or ProjectSettings(root=os.devnull)
         self.config = ClientConfig(environ={**environ, "HOME": home})
         self.client_dir = self._resolve(f".{client}")
         self._settings: list[tuple[str, references.Setting]] = []

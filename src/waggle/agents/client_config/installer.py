@@ -20,7 +20,7 @@ _WRITABLE_DIRS = frozenset({"plugins", "skills", "extensions", "opencode", "cach
 _WRITABLE_SUFFIXES = (".json", ".jsonc", ".toml", ".yml", ".env")
 
 
-class Installer:
+class HomeInstaller:
     """Installs files in one run's home directory."""
 
     def __init__(self, user_home: str, run_home: str, visible_home: str) -> None:

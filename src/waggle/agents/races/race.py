@@ -24,7 +24,7 @@ from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, s
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
-from waggle.agents.runs.run_context import BrokerPool, RaceContext, RaceOptions
+from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.submission import Publish
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
@@ -35,7 +35,7 @@ from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, differential, runner
 from waggle.testrunner.baseline_check import check_baseline
-from waggle.testrunner.cross_tests import BroughtTest, CrossTests
+from waggle.testrunner.cross_tests import CrossTests, DistinguishingTest
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.settings import TestSettings
@@ -75,7 +75,7 @@ class Race:
         self,
         space: LocalSpace,
         task: Task,
-        options: RaceOptions,
+        options: RunOptions,
         test_env: TestEnvironment,
         settings: TestSettings,
         brokers: BrokerPool,
@@ -98,7 +98,7 @@ class Race:
         self.unfinished: list[WaggleError] = []
         """The errors that kept runs from finishing. They do not affect the other runs."""
         self.failures: list[Failure] = []
-        self.distinguishing_tests: list[BroughtTest] = []
+        self.distinguishing_tests: list[DistinguishingTest] = []
         """Tests added by candidates that distinguish otherwise equal candidates."""
         self.kept_dirs: dict[str, str] = {}
         """The run directories that are kept, with the reason for each."""
@@ -331,16 +331,14 @@ class Race:
 
     async def _run_attempt(self, run: Run, *, is_stopped: bool) -> bool:
         """Run the agent of `run` to completion, and return whether it could start."""
-        race_context = RaceContext(
-            test_env=self.test_env, brokers=self.brokers, logins=self._logins
-        )
+        run_context = RunContext(test_env=self.test_env, brokers=self.brokers, logins=self._logins)
         prompt, earlier = feedback.build_prompt_and_earlier_work(self.space, self.task, run)
         attempt = AttemptRunner(
             self.space,
             self.task,
             run,
             self.options,
-            race_context,
+            run_context,
             self.on_event,
             prompt,
             publish=self.publish and self.publish(run),

@@ -43,7 +43,7 @@ class ClaimedTests(Model, frozen=True):
     of: int
 
 
-class Lane(Model, frozen=True, kw_only=True):
+class AgentTimeline(Model, frozen=True, kw_only=True):
     """One agent's timeline in a race."""
 
     slot: int
@@ -78,7 +78,7 @@ class RaceTimeline(Model, frozen=True, kw_only=True):
     begin_ms: int
     end_ms: int
     """The current time while the race runs; afterwards, the time of its last event."""
-    lanes: tuple[Lane, ...]
+    lanes: tuple[AgentTimeline, ...]
     base: int | None = None
     """The number of tests that passed on the base."""
     tests: int | None = None
@@ -118,7 +118,7 @@ def build_timeline(
     )
 
 
-def _drop_partial_test_counts(lane: Lane, tests: int) -> Lane:
+def _drop_partial_test_counts(lane: AgentTimeline, tests: int) -> AgentTimeline:
     """Return `lane` without the reported counts whose total is far from `tests`."""
     claims = (claim for claim in lane.claims if abs(claim.of - tests) * 5 <= tests)
     return msgspec.structs.replace(lane, claims=tuple(claims))
@@ -154,7 +154,7 @@ class _LaneBuilder:
     """Builds a lane from events."""
 
     def __init__(self, slot: int, agent: str) -> None:
-        self.lane = Lane(slot=slot, agent=agent)
+        self.lane = AgentTimeline(slot=slot, agent=agent)
         self.phases: list[LanePhase] = []
         self.saved: list[SavedWork] = []
         self.claims: list[ClaimedTests] = []
@@ -225,7 +225,7 @@ class _LaneBuilder:
         is_good = self.lane.is_good is not False and event.exit == 0
         self.lane = msgspec.structs.replace(self.lane, tests=tests, passed=passed, is_good=is_good)
 
-    def build_lane(self, end_ms: int | None) -> Lane:
+    def build_lane(self, end_ms: int | None) -> AgentTimeline:
         """Return the lane. `end_ms` is when the race ended, or None while it runs."""
         if end_ms is not None and self.phase != "done":
             self.end_phase(end_ms)
@@ -239,7 +239,7 @@ class _LaneBuilder:
 
 
 def estimate_schedule(
-    lanes: Sequence[Lane], begin_ms: int, now_ms: int, jobs: int
+    lanes: Sequence[AgentTimeline], begin_ms: int, now_ms: int, jobs: int
 ) -> dict[int, tuple[int, int]]:
     """Estimate the start and end time of each running or waiting agent, by slot.
 

@@ -77,7 +77,7 @@ _DOUBT = re.compile(r"REJECT|(?i:\b(?:not|never|cannot)\b|n't\b)[\w ]* take it")
 _REJECTION_LINE = re.compile(r"^[ \t#*_`]*(?:(?:Verdict|Decision)[\W_]+)?REJECT\b", re.MULTILINE)
 
 
-class Review(Struct, frozen=True, kw_only=True):
+class ReviewerVote(Struct, frozen=True, kw_only=True):
     """A reviewer's vote on a candidate."""
 
     rejects: bool
@@ -113,7 +113,7 @@ async def review_candidate(
     on_answer: Callable[[ClientAnswer], object],
     *,
     verdict: Verdict,
-) -> Review:
+) -> ReviewerVote:
     """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
     `on_answer` receives the answer, with its cost, however the reviewer exits. Raise `failed` if
@@ -148,7 +148,7 @@ async def review_candidate(
     if scan_text(reason, location="review"):  # it would get the vote quarantined
         reason = "(its reason may hold a secret and was dropped)"
     reason = truncate_middle(clients.abbreviate_home(reason), REASON_CHARS_MAX)
-    return Review(rejects=rejects, by=by, reason=reason)
+    return ReviewerVote(rejects=rejects, by=by, reason=reason)
 
 
 def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:

@@ -19,7 +19,7 @@ from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.runs.reports import AgentReport
-from waggle.agents.runs.run_context import RaceContext, RaceOptions
+from waggle.agents.runs.run_context import RunContext, RunOptions
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
 from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
@@ -71,8 +71,8 @@ class AttemptRunner:
         space: LocalSpace,
         task: Task,
         run: Run,
-        options: RaceOptions,
-        race_context: RaceContext,
+        options: RunOptions,
+        run_context: RunContext,
         on_event: Callable[[Event], None],
         prompt: str,
         *,
@@ -93,7 +93,7 @@ class AttemptRunner:
         self.prompt = prompt
         self.run = run
         self.options = options
-        self.race_context = race_context
+        self.run_context = run_context
         self.on_event = on_event
         self.by = build_agent_identity(run, options.session)
         self.base = run.base or task.body.base or ""
@@ -105,7 +105,7 @@ class AttemptRunner:
         self._denied = DeniedHosts(log_dir, run, lambda text: self._emit("warning", message=text))
         self.command = clients.resolve_logged_spec(run.command)
         self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
-        sandbox = race_context.test_env.sandbox
+        sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
         )
@@ -140,9 +140,9 @@ class AttemptRunner:
                 content=commit or self.start_commit,
             )
         await asyncio.to_thread(
-            self.race_context.test_env.sandbox.provision_worktree,
+            self.run_context.test_env.sandbox.provision_worktree,
             tree,
-            self.race_context.test_env.prepared,
+            self.run_context.test_env.prepared,
         )
         if (
             agent_edits.save_base_copies(self.space, tree)
@@ -187,7 +187,7 @@ class AttemptRunner:
             await self._save_session(tree)  # first, since an answer may follow immediately
             await self._collect_work_and_end_run(tree, process_end)
         if self.keep_reason is None and not uncaptured_files.read_uncaptured_work(self.directory):
-            await asyncio.to_thread(self.race_context.test_env.sandbox.remove_run, tree)
+            await asyncio.to_thread(self.run_context.test_env.sandbox.remove_run, tree)
         process.remove_pid_file(self.pid_file)
         process.remove_pid_file(self.outcome_path)
 
@@ -226,7 +226,7 @@ class AttemptRunner:
         start, stdin = await asyncio.to_thread(
             self._build_start_and_stdin, tree, gateway, services, restart=restart
         )
-        for warning in self.race_context.logins.take_warnings():
+        for warning in self.run_context.logins.take_warnings():
             self._emit("warning", message=warning)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
         agent_process = await process.start_program(start, stdin, self.log_path, self.pid_file)
@@ -263,27 +263,27 @@ class AttemptRunner:
             # Unlike `gather`, `wait` leaves both running if this task is cancelled a second time.
             for finished in (await asyncio.wait((checkpoint_task, output_task)))[0]:
                 finished.result()
-            await asyncio.to_thread(self.race_context.logins.sync_and_untrack_home, tree.home)
+            await asyncio.to_thread(self.run_context.logins.sync_and_untrack_home, tree.home)
 
     def _build_start_and_stdin(
         self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
     ) -> tuple[ProgramStart, bytes]:
         """Return how to start the client in `tree`, and its standard input."""
-        test_env = self.race_context.test_env
+        test_env = self.run_context.test_env
         prompt = self.conversation.prepare(
             tree, self.prompt, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
         )
         home = test_env.sandbox.get_home_dir(tree)
         return build_program_start_and_stdin(
             test_env,
-            self.race_context.logins,
+            self.run_context.logins,
             tree,
             self.command,
             self.task,
             prompt=prompt,
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
-            broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
+            broker=self.run_context.brokers.open(self.run, self.by, tree.tree),
             gateway=gateway,
             services=services,
         )
@@ -300,7 +300,7 @@ class AttemptRunner:
             and not self.is_stopped
         ):
             self.keep_reason = "the agent can be resumed"
-            self.race_context.logins.record_pause(tree.home, summary.error.kind)
+            self.run_context.logins.record_pause(tree.home, summary.error.kind)
             self._record_run_end("paused", process_end, summary.error.message)
             return
         crashed = process_end.exit != 0 and not process_end.timed_out
@@ -341,11 +341,11 @@ class AttemptRunner:
             flags.append(
                 f"omits files that are too large for a candidate: {format_paths(oversized)}"
             )
-        hides_other_runs = self.race_context.test_env.sandbox.capabilities.hides_waggle_files
+        hides_other_runs = self.run_context.test_env.sandbox.capabilities.hides_waggle_files
         is_blind = (
             hides_other_runs
             and not self.earlier
-            and not self.race_context.brokers.has_seen_candidates(self.run)
+            and not self.run_context.brokers.has_seen_candidates(self.run)
         )
         try:
             origin: CandidateOrigin = "blind" if is_blind else "race"
@@ -423,7 +423,7 @@ class AttemptRunner:
         artifact_lists = glob.glob(
             os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
         )
-        sandbox, repository = self.race_context.test_env.sandbox, self.space.repository
+        sandbox, repository = self.run_context.test_env.sandbox, self.space.repository
         changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
         self._shared_file_edits = agent_edits.collect_edits(
             self.space, tree, {change.path for change in changes}
@@ -455,9 +455,9 @@ class AttemptRunner:
             flags.append(f"larger than {self.options.chain_bytes_max} bytes")
         flags += [f"does not include {description}" for description in self.uncaptured]
         flags += iter_change_warnings(self.space.repository, self.base, commit)
-        if self.race_context.brokers.has_seen_candidates(self.run):
+        if self.run_context.brokers.has_seen_candidates(self.run):
             flags.append("the agent saw other candidates")
-        if self.race_context.test_env.sandbox.fallback_reason:
+        if self.run_context.test_env.sandbox.fallback_reason:
             flags.append("the agent ran without a sandbox")
         return flags
 

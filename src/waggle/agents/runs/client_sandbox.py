@@ -11,9 +11,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.agents.client_config import references
-from waggle.agents.client_config.discovery import ClientConfig, Project, discover_client_config
+from waggle.agents.client_config.discovery import (
+    ClientConfig,
+    ProjectSettings,
+    discover_client_config,
+)
 from waggle.agents.client_config.homes import CLIENT_HOMES, ClientHome, redirect_config_dir_env_vars
-from waggle.agents.client_config.installer import Installer
+from waggle.agents.client_config.installer import HomeInstaller
 from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
 from waggle.agents.clients import clients
 from waggle.agents.logins.credentials import LoginManager
@@ -59,7 +63,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     sandbox, root = test_env.sandbox, test_env.repository.work_tree
     client, environ = clients.find_configured_client(command), dict(test_env.environ)
     visible_home = sandbox.get_home_dir(tree)
-    config, installer = ClientConfig(), Installer(test_env.home, tree.home, visible_home)
+    config, installer = ClientConfig(), HomeInstaller(test_env.home, tree.home, visible_home)
     if client is not None:
         project = _list_project_files(test_env.repository, client)
         config = discover_client_config(client, argv, test_env.home, environ, project)
@@ -110,7 +114,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
 def _install_settings_and_login(
     sandbox: Sandbox,
     logins: LoginManager,
-    installer: Installer,
+    installer: HomeInstaller,
     tree: Worktree,
     client: str,
     config: ClientConfig,
@@ -167,7 +171,7 @@ def list_untracked_settings(repository: Repository, specs: Sequence[str]) -> set
     return {path for project in projects if project for path in project.untracked}
 
 
-def _list_project_files(repository: Repository, client: str) -> Project | None:
+def _list_project_files(repository: Repository, client: str) -> ProjectSettings | None:
     """Return the settings of `client` in the user's checkout."""
     globs = CLIENT_HOMES[client].project_files
     if repository.work_tree is None:
@@ -181,7 +185,7 @@ def _list_project_files(repository: Repository, client: str) -> Project | None:
 
     # Ignored files count only at the root, because the packages in node_modules have some too.
     untracked = {*list_files("**/", "--others", "--exclude-standard"), *list_files("", "--others")}
-    return Project(
+    return ProjectSettings(
         root=repository.work_tree, tracked=list_files("**/"), untracked=sorted(untracked)
     )
 
@@ -261,7 +265,7 @@ def _describe_withheld(
     test_env: TestEnvironment,
     client: str,
     config: ClientConfig,
-    installer: Installer,
+    installer: HomeInstaller,
     start: ProgramStart,
 ) -> Iterator[str]:
     """Yield a message for each thing that the client's configuration names and the run lacks."""

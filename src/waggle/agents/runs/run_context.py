@@ -18,8 +18,8 @@ AGENT_TIMEOUT_S = 3600.0
 """The default time limit for an agent."""
 
 
-class RaceOptions(Struct, frozen=True, kw_only=True):
-    """Settings for running a race on this machine."""
+class RunOptions(Struct, frozen=True, kw_only=True):
+    """The settings of the runs of a race or a worker."""
 
     directory: str
     """The parent of the run directories. It is outside the repository."""
@@ -41,8 +41,8 @@ class BrokerPool(Protocol):
         """Return whether `run` has seen other agents' candidates."""
 
 
-class RaceContext(Struct, frozen=True, kw_only=True):
-    """The resources that all attempts of a race share."""
+class RunContext(Struct, frozen=True, kw_only=True):
+    """The resources that the runs of a race or a worker share."""
 
     test_env: TestEnvironment
     brokers: BrokerPool

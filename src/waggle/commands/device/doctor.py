@@ -53,7 +53,7 @@ from waggle.commands.test_detection import read_committed_policy
 from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.git.locate import Repository
 from waggle.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
-from waggle.git.remote_errors import FailureKind, Trouble, make_remote_failure
+from waggle.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
 from waggle.git.transport import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.tips import get_verified_seq
@@ -132,7 +132,7 @@ def _run_check(device: DeviceState, check: _Check) -> list[Diagnosis]:
     return findings or [make_ok(code, f"{ok_message[:1].lower()}{ok_message[1:-1]}")]
 
 
-class Examined(Model, frozen=True, kw_only=True):
+class DoctorReport(Model, frozen=True, kw_only=True):
     """The findings of all checks."""
 
     healthy: bool
@@ -141,7 +141,10 @@ class Examined(Model, frozen=True, kw_only=True):
     """What protects the user from agents here, unless the sandbox was not checked."""
 
 
-def _format_diagnoses(result: Examined) -> Iterator[str]:
+Examined = DoctorReport  # the released name
+
+
+def _format_diagnoses(result: DoctorReport) -> Iterator[str]:
     for finding in result.diagnoses:
         yield f"{finding.severity:<8} {finding.what}"
         yield from (f"         {line}" for line in finding.next_step.splitlines())
@@ -194,7 +197,7 @@ def doctor(  # noqa: PLR0913 - one for each option
     env: EnvOpt = (),
     port: PortOpt = (),
     sandbox: SandboxOpt = None,
-) -> Examined:
+) -> DoctorReport:
     """Check for problems and suggest fixes.
 
     This reports which sandbox protects you here, and runs the project's tests in it. If they fail
@@ -224,7 +227,7 @@ def doctor(  # noqa: PLR0913 - one for each option
         findings += sandbox_tests.check_unrun_checks(context, request)
         findings += forge.check_forge(context)
     is_healthy = all(item.severity != "error" for item in findings)
-    return Examined(healthy=is_healthy, diagnoses=findings, sandbox=report)
+    return DoctorReport(healthy=is_healthy, diagnoses=findings, sandbox=report)
 
 
 def _run_sandbox_checks(
@@ -273,7 +276,7 @@ def _diagnose_remote_sync(context: Context, remote_names: tuple[str, ...]) -> Di
             layouts = probe_ref_prefixes(transport, space.objects, remote, context.runtime.entropy)
             yield from diagnose_ref_layouts(remote, layouts)
             remote_refs = transport.list_refs(remote, [remote.get_ref_dir(space.name)])
-            if isinstance(remote_refs, Trouble):
+            if isinstance(remote_refs, RemoteProblem):
                 continue  # The probe has already reported this.
             remote_tips = select_refs_under(remote.get_ref_dir(space.name), remote_refs)
         elif remote.name not in last_syncs:

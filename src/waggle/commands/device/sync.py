@@ -20,8 +20,8 @@ from waggle.git.remote_errors import REFUSAL_CHARS_MAX
 from waggle.git.transport import Transport
 from waggle.ranking.candidates import has_worker_candidates
 from waggle.space import LocalSpace
-from waggle.store.unpushed import Waiting, summarize_withheld
-from waggle.sync.git_sync import Exchanged, First, GitSync, Report, publish_withheld_commits
+from waggle.store.unpushed import WithheldCandidates, summarize_withheld
+from waggle.sync.git_sync import Exchanged, FirstPush, GitSync, Report, publish_withheld_commits
 from waggle.sync.lfs_upload import LargeContent, upload_candidate_content
 from waggle.sync.send_check import get_hidden_replicas
 from waggle.utils.model import Model
@@ -56,9 +56,9 @@ class SpaceSynced(Model, frozen=True, kw_only=True):
     """The number of accepted entries in each log. It is empty with `--send`."""
     held_back: dict[str, int]
     """The number of entries in each log that are verified but not accepted (yet)."""
-    begun: list[First]
+    begun: list[FirstPush]
     """Remotes that received this replica's log for the first time, and how much they got."""
-    waiting: Waiting | None = None
+    waiting: WithheldCandidates | None = None
     """Candidates whose files were not sent, because that would publish unpushed commits."""
     large: LargeContent | None = None
     """Git LFS content of candidates, which could not be uploaded."""
@@ -199,7 +199,7 @@ def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequenc
     )
 
 
-def format_withheld_candidates(withheld: Waiting) -> str:
+def format_withheld_candidates(withheld: WithheldCandidates) -> str:
     """Describe the candidates whose files are not sent, and why."""
     subject = (
         "1 candidate is based"
@@ -221,9 +221,9 @@ def _sync_space(
 ) -> SpaceSynced:
     transport = Transport(context.repository.common_dir, context.environ, timeout_s)
     context.register_stop(transport.cancel)
-    first_pushes: list[First] = []
+    first_pushes: list[FirstPush] = []
 
-    def report_first_push(first_push: First) -> None:
+    def report_first_push(first_push: FirstPush) -> None:
         first_pushes.append(first_push)
         context.emit("remote", f"{space.name}: {_format_first_push(first_push)}")
 
@@ -277,7 +277,7 @@ def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
     )
 
 
-def _format_first_push(first_push: First) -> str:
+def _format_first_push(first_push: FirstPush) -> str:
     size = f"{format_count(first_push.entries, 'entry')}, {format_size(first_push.bytes)}"
     return (
         f"sending this device's log to {sanitize_line(first_push.remote, 80)} for the first time: "

@@ -19,7 +19,7 @@ from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import format_count, sanitize_line
 
 
-class WentDown(Struct, frozen=True, kw_only=True):
+class DaemonStopped(Struct, frozen=True, kw_only=True):
     """The sync daemon has stopped."""
 
     stopped: bool = True
@@ -27,7 +27,7 @@ class WentDown(Struct, frozen=True, kw_only=True):
     """The number of accepted entries when it stopped."""
 
 
-def _format_stopped(result: WentDown) -> Iterator[str]:
+def _format_stopped(result: DaemonStopped) -> Iterator[str]:
     entries = format_count(result.entries, "entry")
     yield f"stopped with {entries}. All commands keep working without the sync daemon."
 
@@ -45,7 +45,7 @@ def up(
     *,
     offline: Annotated[bool, opt("sync only over direct connections, without git remotes")] = False,
     timeout: TimeoutOpt = TIMEOUT_S,
-) -> WentDown:
+) -> DaemonStopped:
     """Run the sync daemon in the foreground.
 
     New entries are sent to and received from other devices immediately. Git remotes are synced in
@@ -56,7 +56,7 @@ def up(
 
 async def _run_daemon(
     context: Context, remotes: tuple[str, ...], *, offline: bool, timeout_s: float
-) -> WentDown:
+) -> DaemonStopped:
     stop, spaces = asyncio.Event(), context.spaces_to_sync
 
     def report_event(event: DaemonEvent) -> None:
@@ -88,7 +88,7 @@ async def _run_daemon(
                 await asyncio.to_thread(stop_function)
             views = [session.space.view for session in daemon.sessions.values()]
             entries = sum(head.seq for view in views for head in view.get_accepted_heads().values())
-    return WentDown(entries=entries)
+    return DaemonStopped(entries=entries)
 
 
 def _start_effect_request_handlers(

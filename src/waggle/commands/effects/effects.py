@@ -236,7 +236,7 @@ def resolve(
     return Resolved(key=effect, state=resolved.state)
 
 
-class AskedFor(Model, frozen=True, kw_only=True):
+class EffectRequested(Model, frozen=True, kw_only=True):
     """A recorded request."""
 
     request: str
@@ -245,7 +245,10 @@ class AskedFor(Model, frozen=True, kw_only=True):
     """Whether the effect is already done, in which case it does not run again."""
 
 
-def _format_request(result: AskedFor) -> Iterator[str]:
+AskedFor = EffectRequested  # the released name
+
+
+def _format_request(result: EffectRequested) -> Iterator[str]:
     if result.done:
         yield f"{sanitize_line(result.key)} is already done; to run it again, use a different --key"
         return
@@ -276,7 +279,7 @@ def ask(
     within: Annotated[
         int, opt("seconds until the request expires", "S", minimum=1, maximum=WITHIN_S_MAX)
     ] = 3600,
-) -> AskedFor:
+) -> EffectRequested:
     """Request an effect that needs secrets you lack.
 
     A device that has the secrets runs it once. `--key` identifies the request, so repeating it does
@@ -291,7 +294,7 @@ def ask(
     body = EffectRequest(offer=effect, values=arguments, effect=key, within_s=within)
     written, _ = context.append(body)
     is_done = find_first_done_outcome(context.space.refresh_view(), key) is not None
-    return AskedFor(request=written.id, key=key, done=is_done)
+    return EffectRequested(request=written.id, key=key, done=is_done)
 
 
 def _reject_task_id(context: Context, effect: str) -> None:
@@ -376,14 +379,17 @@ def approve(
 # --- ledger --------------------------------------------------------------------------------------
 
 
-class LedgerAt(Model, frozen=True, kw_only=True):
+class LedgerLocation(Model, frozen=True, kw_only=True):
     """The current address of the ledger."""
 
     at: str
     note: str
 
 
-def _format_ledger_address(result: LedgerAt) -> Iterator[str]:
+LedgerAt = LedgerLocation  # the released name
+
+
+def _format_ledger_address(result: LedgerLocation) -> Iterator[str]:
     yield f"the ledger is at {sanitize_line(result.at)}{result.note}"
 
 
@@ -398,13 +404,13 @@ def ledger_init(
             "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that holds the logs)"
         ),
     ] = "",
-) -> LedgerAt:
+) -> LedgerLocation:
     """Create the project's ledger.
 
     Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose
     --final` need a ledger. Without a remote, it is created automatically in this repository.
     """
-    return LedgerAt(at=factory.init_ledger(context.space, at).address, note="")
+    return LedgerLocation(at=factory.init_ledger(context.space, at).address, note="")
 
 
 @operation(
@@ -415,14 +421,14 @@ def ledger_init(
 )
 def ledger_move(
     context: Context, to: Annotated[str, arg("WHERE", "a git remote or etcd://HOST:2379")]
-) -> LedgerAt:
+) -> LedgerLocation:
     """Move the ledger to another location.
 
     If another device has already moved it, this points this device at the new location.
     """
     count = factory.move_ledger(context.space, to)
     note = f", with {format_count(count, 'entry')}; other devices learn of the move on next use"
-    return LedgerAt(at=to, note=note)
+    return LedgerLocation(at=to, note=note)
 
 
 @operation(
@@ -431,7 +437,7 @@ def ledger_move(
     show=_format_ledger_address,
     consistency="strong",
 )
-def ledger_restore(context: Context) -> LedgerAt:
+def ledger_restore(context: Context) -> LedgerLocation:
     """Restore a deleted or rolled-back ledger.
 
     The ledger is restored from this device's copy. An effect that is done in either copy stays
@@ -439,7 +445,7 @@ def ledger_restore(context: Context) -> LedgerAt:
     """
     ledger = factory.open_ledger(context.space)
     difference_count = factory.restore_ledger(context.space)
-    return LedgerAt(
+    return LedgerLocation(
         at=ledger.address,
         note=f"; {format_count(difference_count, 'entry')} differed: see `waggle effects`",
     )

@@ -23,7 +23,7 @@ from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.workers import untrusted_tasks
 
 if TYPE_CHECKING:
-    from waggle.forge.reconciler import Step
+    from waggle.forge.reconciler import ReportedAction
 
 MESSAGE_CHARS_MAX = 2000
 
@@ -133,7 +133,7 @@ def _apply_hooks_and_signing(
     )
 
 
-def format_step(step: ForgeStep | Step) -> str:
+def format_step(step: ForgeStep | ReportedAction) -> str:
     return sanitize_line(f"{step.subject}: {step.action}", MESSAGE_CHARS_MAX)
 
 

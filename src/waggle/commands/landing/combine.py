@@ -17,7 +17,7 @@ from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.log.entry import format_writer
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
@@ -143,7 +143,7 @@ def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[st
 
 
 def _merge_candidates(
-    context: Context, first: Standing, second: Standing, use_first: Mapping[str, bool]
+    context: Context, first: BallotCandidate, second: BallotCandidate, use_first: Mapping[str, bool]
 ) -> str:
     """Merge the second candidate's change into the first, and return the new commit."""
     repository = context.repository

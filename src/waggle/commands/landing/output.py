@@ -37,7 +37,7 @@ _STATE_NAMES = {
 }
 
 
-class TaskStanding(Model, frozen=True, kw_only=True):
+class QueuedTaskState(Model, frozen=True, kw_only=True):
     """The state of a task in the queue."""
 
     task: str
@@ -61,7 +61,10 @@ class TaskStanding(Model, frozen=True, kw_only=True):
     """Its issue and pull request, if it has either."""
 
 
-class NotFitting(Model, frozen=True, kw_only=True):
+TaskStanding = QueuedTaskState  # the released name
+
+
+class ExcludedCandidate(Model, frozen=True, kw_only=True):
     """An accepted candidate that is not on the integration branch, and the reason."""
 
     result: str
@@ -69,6 +72,9 @@ class NotFitting(Model, frozen=True, kw_only=True):
     title: str
     why: str
     verdict: Verdict | None = None
+
+
+NotFitting = ExcludedCandidate  # the released name
 
 
 class BranchShape(Model, frozen=True, kw_only=True):
@@ -80,13 +86,13 @@ class BranchShape(Model, frozen=True, kw_only=True):
     tip: str
     tested: bool
     """Whether all its candidates passed the tests together."""
-    results: list[TaskStanding]
+    results: list[QueuedTaskState]
     """What would land, in order."""
     taken_back: list[str]
     """Landed candidates that it reverts."""
-    unfit: list[NotFitting]
+    unfit: list[ExcludedCandidate]
     stuck: str
-    tasks: list[TaskStanding]
+    tasks: list[QueuedTaskState]
     """All tasks that are neither done nor dropped."""
     counts: dict[str, int]
     """The number of tasks in each state."""
@@ -96,9 +102,9 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """Tests that fail on it and are excused because the target fails them too."""
     verdicts: dict[str, int] = msgspec.field(default_factory=dict)
     """What would land, counted by verdict."""
-    in_review: list[TaskStanding] = msgspec.field(default_factory=list)
+    in_review: list[QueuedTaskState] = msgspec.field(default_factory=list)
     """Tasks whose candidates wait for approval, in the order of `waggle/review`."""
-    held: list[TaskStanding] = msgspec.field(default_factory=list)
+    held: list[QueuedTaskState] = msgspec.field(default_factory=list)
     """Finished tasks that stay on `waggle/review` until those in `waits_for` are approved."""
     review_tip: str | None = None
     """The last commit of `waggle/review`."""
@@ -157,7 +163,7 @@ def _build_task_status_model(
     task: str,
     placed: Sequence[str],
     links: Mapping[str, ForgeLinks],
-) -> TaskStanding:
+) -> QueuedTaskState:
     queue, scheduled = snapshot.queue, snapshot.tasks[task]
     candidate = queue.candidates.get(scheduled.candidate or "")
     reason = scheduled.reason
@@ -168,7 +174,7 @@ def _build_task_status_model(
     elif scheduled.state == "waiting" and not reason:
         titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]
         reason = f"for {format_truncated_list(titles, 3)}"
-    return TaskStanding(
+    return QueuedTaskState(
         task=task,
         title=queue.tasks[task].title,
         state=scheduled.state,
@@ -184,14 +190,14 @@ def _build_task_status_model(
     )
 
 
-def _list_conflicting_candidates(snapshot: Snapshot) -> list[NotFitting]:
+def _list_conflicting_candidates(snapshot: Snapshot) -> list[ExcludedCandidate]:
     """Return the candidates of unfinished tasks that merge into neither branch, oldest first."""
     queue, reasons = snapshot.queue, snapshot.review_branch.excluded
     conflicting = sorted(
         (queue.candidates[candidate] for candidate in reasons), key=lambda candidate: candidate.at
     )
     return [
-        NotFitting(
+        ExcludedCandidate(
             result=candidate.id,
             task=candidate.task,
             title=queue.tasks[candidate.task].title,
@@ -204,7 +210,9 @@ def _list_conflicting_candidates(snapshot: Snapshot) -> list[NotFitting]:
     ]
 
 
-def list_unfinished_tasks(branch: BranchShape) -> list[tuple[TaskStanding, NotFitting | None]]:
+def list_unfinished_tasks(
+    branch: BranchShape,
+) -> list[tuple[QueuedTaskState, ExcludedCandidate | None]]:
     """Return each task that is on neither branch, with its latest conflicting candidate."""
     on_review_branch = {task.task for task in (*branch.in_review, *branch.held)}
     latest = {candidate.task: candidate for candidate in branch.unfit}
@@ -254,7 +262,7 @@ def _format_test_state(branch: BranchShape) -> str:
     return "tested together: tests fail" if branch.tests_fail else "not tested together yet"
 
 
-def _format_candidate(task: TaskStanding) -> str:
+def _format_candidate(task: QueuedTaskState) -> str:
     agent = sanitize_line(task.agent or "", 40)
     links = f"  {format_brief_links(task.forge)}" if task.forge else ""
     return f"  {shorten_id(task.result or '')}  {sanitize_line(task.title, 60)}  ({agent}){links}"

@@ -269,21 +269,24 @@ def held(context: Context) -> HeldList:
     return HeldList(held=entries)
 
 
-class LetGo(Model, frozen=True, kw_only=True):
+class ReleasedEntry(Model, frozen=True, kw_only=True):
     """The log entry that was created from the quarantined one."""
 
     entry: str
     durable: Durable = Durable()
 
 
-def _format_released(result: LetGo) -> Iterator[str]:
+LetGo = ReleasedEntry  # the released name
+
+
+def _format_released(result: ReleasedEntry) -> Iterator[str]:
     yield f"released as entry {shorten_id(result.entry)}"
 
 
 @operation("release", example="waggle release 0a1b2c3d4e5f", show=_format_released, writes=True)
 def release(
     context: Context, id_: Annotated[str, arg("HELD", "the id of the quarantined entry")]
-) -> LetGo:
+) -> ReleasedEntry:
     """Add a quarantined entry to the log.
 
     Use this after checking that it contains no secret. Only the operator can do this. To release
@@ -296,4 +299,4 @@ def release(
         if key is not None:  # The entry already has its own key.
             context.space.journal.record_idempotency_key(context.space.name, key, written)
     context.space.commit_journal()
-    return LetGo(entry=written.id, durable=Durable(frame=True))
+    return ReleasedEntry(entry=written.id, durable=Durable(frame=True))

@@ -36,7 +36,7 @@ class Joined(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-class Beaten(Model, frozen=True, kw_only=True):
+class HeartbeatRecorded(Model, frozen=True, kw_only=True):
     """A heartbeat. It is not a log entry, and is sent by the next sync or the sync daemon."""
 
     agent: str
@@ -48,6 +48,9 @@ class Beaten(Model, frozen=True, kw_only=True):
     note: str
     doing: str | None
     durable: Durable = Durable()
+
+
+Beaten = HeartbeatRecorded  # the released name
 
 
 class Left(Model, frozen=True, kw_only=True):
@@ -127,7 +130,7 @@ def join(
     )
 
 
-def _format_heartbeat(result: Beaten) -> Iterator[str]:
+def _format_heartbeat(result: HeartbeatRecorded) -> Iterator[str]:
     if result.joined is not None:
         yield (
             f"join {shorten_id(result.joined)}: {sanitize_line(result.agent)} was not a member, "
@@ -157,7 +160,7 @@ def heartbeat(
     doing: Annotated[
         str | None, opt("the task you are working on (empty to clear it)", "TASK")
     ] = None,
-) -> Beaten:
+) -> HeartbeatRecorded:
     """Send a heartbeat to renew your membership.
 
     It can include what you are working on. Heartbeats leave no history.
@@ -182,7 +185,7 @@ def heartbeat(
         assert renewed is not None  # noqa: S101 - it has joined or has a lease
     wakeup.wake_daemon(context.space.store_dir)
     heartbeat = renewed.heartbeat
-    return Beaten(
+    return HeartbeatRecorded(
         agent=name,
         joined=joined,
         back=renewed.had_expired,

@@ -27,14 +27,14 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view import pools, trust
-from waggle.view.trust import Admit, Distrust, Hear, Trust, TrustDecision
+from waggle.view.trust import Admit, AdoptOperator, Distrust, Trust, TrustDecision
 
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""
 MAX_AGENTS_SHOWN = 6
 
 
-class DecreeShape(Model, frozen=True, kw_only=True):
+class TrustDecisionShape(Model, frozen=True, kw_only=True):
     """The trust decision that currently applies to a log."""
 
     trusted: bool
@@ -43,6 +43,9 @@ class DecreeShape(Model, frozen=True, kw_only=True):
     reason: str
     made: str
     operator: str
+
+
+DecreeShape = TrustDecisionShape  # the released name
 
 
 class MemberShape(Model, frozen=True, kw_only=True):
@@ -56,7 +59,7 @@ class MemberShape(Model, frozen=True, kw_only=True):
     """How many of them are accepted."""
     held_back: str | None
     """Why the rest are not: `unlisted`, `distrusted`, `future` or `forked`."""
-    decree: DecreeShape | None
+    decree: TrustDecisionShape | None
     forked: str
     future: str | None
     """The timestamp of the first entry that is dated in the future."""
@@ -100,7 +103,7 @@ def _build_member_model(replica: Replica) -> MemberShape:
     decision = None
     if replica.decision is not None:
         trusted = replica.decision.limit == trust.UNLIMITED_SEQ
-        decision = DecreeShape(
+        decision = TrustDecisionShape(
             trusted=trusted,
             last=None if trusted else replica.decision.limit,
             reason=replica.decision.reason,
@@ -251,7 +254,7 @@ def _format_member_notes(member: MemberShape) -> Iterator[str]:
         )
 
 
-class Decreed(Model, frozen=True, kw_only=True):
+class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
     """A recorded trust decision and its effect on this device."""
 
     decree: str
@@ -260,6 +263,9 @@ class Decreed(Model, frozen=True, kw_only=True):
     member: MemberShape
     notes: list[str]
     durable: Durable = Durable()
+
+
+Decreed = TrustDecisionRecorded  # the released name
 
 
 def resolve_replica_id(context: Context, text: str) -> str:
@@ -301,7 +307,7 @@ def _record_trust_decision(
     *,
     include_operator: bool = False,
     **extra_fields: str | int,
-) -> Decreed:
+) -> TrustDecisionRecorded:
     """Sign and append a trust decision. `include_operator` also trusts the device's operator."""
     space = context.space
     key = context.load_operator_key()
@@ -320,7 +326,9 @@ def _record_trust_decision(
     unsigned = [kind(**{**fields, **extra_fields})]
     if include_operator:
         unsigned.append(
-            Hear(**fields, signer=trust.get_device_operator_key(space.refresh_view(), replica))
+            AdoptOperator(
+                **fields, signer=trust.get_device_operator_key(space.refresh_view(), replica)
+            )
         )
     try:
         body, *extra_bodies = [
@@ -338,7 +346,7 @@ def _record_trust_decision(
     operator_pending = include_operator and not trust.get_delegated_operators(
         space.refresh_view(), own_operators
     ).get(replica)
-    return Decreed(
+    return TrustDecisionRecorded(
         decree=written.id,
         kind=body.KIND,
         member=_build_member_model(member),
@@ -357,7 +365,7 @@ _DECISION_LABELS = {
     Trust.KIND: "trusted",
     Distrust.KIND: "distrusted",
     Admit.KIND: "admitted",
-    Hear.KIND: "its operator is trusted",
+    AdoptOperator.KIND: "its operator is trusted",
 }
 """The text that is printed for each kind of trust decision."""
 
@@ -379,7 +387,7 @@ def _list_decision_notes(
         yield "a later trust decision about this device takes precedence"
 
 
-def _format_trust_decision(result: Decreed) -> Iterator[str]:
+def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
     member = result.member
     label = _DECISION_LABELS.get(result.kind, result.kind)
     yield (
@@ -406,7 +414,7 @@ def members_trust(
     operator_: Annotated[
         bool, opt("also accept what its operator signs (for your own other devices)")
     ] = False,
-) -> Decreed:
+) -> TrustDecisionRecorded:
     """Trust a device and accept its log.
 
     This applies here and on every device that has you as its operator.
@@ -432,7 +440,7 @@ def members_distrust(
     after: Annotated[
         int, opt("the last entry to keep accepting (0 for none)", "SEQ", minimum=0)
     ] = 0,
-) -> Decreed:
+) -> TrustDecisionRecorded:
     """Stop accepting a device's log.
 
     Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
@@ -452,7 +460,7 @@ def members_admit(
     entry: Annotated[str, arg("ENTRY", "the entry id or a unique prefix")],
     *,
     reason: ReasonOpt,
-) -> Decreed:
+) -> TrustDecisionRecorded:
     """Accept a log up to a given entry.
 
     Use this for entries dated in the future, or to choose one history of a forked log.

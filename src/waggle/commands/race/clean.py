@@ -15,7 +15,7 @@ from waggle.utils.text import format_size, sanitize_line
 DAY_MS = 24 * 60 * 60 * 1000
 
 
-class LeftShape(Model, frozen=True, kw_only=True):
+class RaceLeftovers(Model, frozen=True, kw_only=True):
     """The files left by one race."""
 
     task: str
@@ -28,10 +28,13 @@ class LeftShape(Model, frozen=True, kw_only=True):
     """The reason why they cannot be deleted, if any."""
 
 
+LeftShape = RaceLeftovers  # the released name
+
+
 class Cleaned(Model, frozen=True, kw_only=True):
     """The disk space that races use."""
 
-    races: list[LeftShape]
+    races: list[RaceLeftovers]
     free: int
     """The bytes that can still be freed."""
     given: int
@@ -91,8 +94,8 @@ def clean(
     )
 
 
-def _build_leftover_model(leftover: RaceDiskUsage) -> LeftShape:
-    return LeftShape(
+def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:
+    return RaceLeftovers(
         task=leftover.task.id,
         title=leftover.task.body.title,
         size=leftover.size,
@@ -101,7 +104,7 @@ def _build_leftover_model(leftover: RaceDiskUsage) -> LeftShape:
     )
 
 
-def _format_race_disk_usage(races: list[LeftShape]) -> Iterator[str]:
+def _format_race_disk_usage(races: list[RaceLeftovers]) -> Iterator[str]:
     for race in races:
         kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
         yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"

@@ -16,7 +16,7 @@ from waggle.agents.races import orchestration
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
-from waggle.agents.runs.run_context import RaceOptions
+from waggle.agents.runs.run_context import RunOptions
 from waggle.agents.runs.submission import Publish
 from waggle.commands import allow_list
 from waggle.commands.context import Context
@@ -80,7 +80,7 @@ def run_race(
     space = context.space
     config, test_env = environment.config, environment.test_env
     os.makedirs(space.get_run_path(task.id), exist_ok=True)
-    options = RaceOptions(
+    options = RunOptions(
         directory=orchestration.get_race_dir(context.worktrees_dir, space, task),
         jobs=request.jobs or orchestration.choose_job_count(space, task, only),
         checkpoint_s=request.checkpoint_every,

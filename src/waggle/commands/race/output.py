@@ -26,7 +26,7 @@ from waggle.commands.verdict_text import format_evidence, format_label, format_r
 from waggle.ranking.outcome import Status
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_proof_label
 from waggle.state.runs import RunStatus
-from waggle.testrunner.cross_tests import BroughtTest
+from waggle.testrunner.cross_tests import DistinguishingTest
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_test_name,
@@ -88,7 +88,7 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """The reason why it did not land."""
     tied: bool = False
     """Whether the tests leave the winner tied with another candidate, so its rank means little."""
-    brought: list[BroughtTest] = msgspec.field(default_factory=list)
+    brought: list[DistinguishingTest] = msgspec.field(default_factory=list)
     """Tests added by candidates that separate the tied ones."""
     untested: list[str] = msgspec.field(default_factory=list)
     """Descriptions of the parts of the project that no test covers."""

@@ -19,7 +19,7 @@ from waggle.commands.tasks.edit import EditRequest, task_done, task_edit
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.shared_files.agent_edits import format_edits_diff
 from waggle.state import tasks
 from waggle.state.runs import list_runs
@@ -37,7 +37,12 @@ from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.apply import apply_change
 from waggle.worktree.commits import to_display_path
-from waggle.worktree.diff import Obeyed, build_diffstat, build_patch, find_sensitive_files_in_commit
+from waggle.worktree.diff import (
+    SensitiveFile,
+    build_diffstat,
+    build_patch,
+    find_sensitive_files_in_commit,
+)
 from waggle.worktree.undo_log import AppliedRecord
 
 
@@ -49,13 +54,13 @@ class Difference(Model, frozen=True, kw_only=True):
     diff: str
     """Encoding this text with `encoding` gives the exact bytes of the diff."""
     encoding: Literal["utf-8", "latin-1"] = "utf-8"
-    obeyed: list[Obeyed] = msgspec.field(default_factory=list)
+    obeyed: list[SensitiveFile] = msgspec.field(default_factory=list)
     """Changed files that the user's own tools would load or run."""
     shared: str = ""
     """The author's edits to shared files, which are applied with the candidate."""
 
 
-def find_leading_candidate(context: Context, task: Task) -> Standing:
+def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
     """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
     outcome = leaderboard.rank_candidates(context.space, task.id)
     if outcome.winner is not None:
@@ -169,7 +174,7 @@ def diff(
     )
 
 
-def resolve_candidate_revision(context: Context, candidate: Standing) -> str | None:
+def resolve_candidate_revision(context: Context, candidate: BallotCandidate) -> str | None:
     """Return the commit or tree with a candidate's files, or None for a text candidate.
 
     Raises `not_found` if the files have not been synced yet.
@@ -206,7 +211,7 @@ class AppliedShape(Model, frozen=True, kw_only=True):
     submodules: list[str] = msgspec.field(default_factory=list)
     """Submodules that the candidate moves to another commit. They were not changed."""
     flags: tuple[str, ...] = ()
-    obeyed: list[Obeyed] = msgspec.field(default_factory=list)
+    obeyed: list[SensitiveFile] = msgspec.field(default_factory=list)
     closed: bool = False
     """Whether the task was marked as done, or reopened by an undo."""
     conflicts: list[str] = msgspec.field(default_factory=list)
@@ -345,7 +350,7 @@ def _explain_respellings(respellings: dict[str, str]) -> list[str]:
 
 def _select_candidate(
     context: Context, task: str | None, candidate: str | None
-) -> tuple[Standing, tuple[str, ...]]:
+) -> tuple[BallotCandidate, tuple[str, ...]]:
     """Return the candidate to apply, and any warnings for the caller."""
     if candidate:
         chosen = context.resolve_candidate(
@@ -372,7 +377,9 @@ def _select_candidate(
     return leader, (f"{message}: {alternative}",)
 
 
-def _confirm_sensitive_files(context: Context, files: list[Obeyed], candidate: Standing) -> None:
+def _confirm_sensitive_files(
+    context: Context, files: list[SensitiveFile], candidate: BallotCandidate
+) -> None:
     """Raise `not_allowed` unless the user confirms that `files` may be applied."""
     listing = "\n".join(f"  {file.path}: {file.why}" for file in files)
     if not context.confirm(

@@ -14,7 +14,7 @@ from waggle.commands.results import lookup
 from waggle.commands.task_tests import build_task_suite
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking import candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, find_task
@@ -172,7 +172,7 @@ def _require_test_commands(context: Context, candidate: str, commands: Sequence[
         )
 
 
-def _require_commit(context: Context, candidate: Standing) -> None:
+def _require_commit(context: Context, candidate: BallotCandidate) -> None:
     if candidate.commit is None or candidate.base is None:
         raise WaggleError(
             "invalid",
@@ -186,7 +186,7 @@ async def _run_check(
     context: Context,
     suite: SuiteRunner,
     task: Task,
-    candidate: Standing,
+    candidate: BallotCandidate,
     ranked_commands: Sequence[str],
 ) -> Checked:
     """Run the tests and record them. If they are all the `ranked_commands`, judge it again."""
@@ -233,7 +233,7 @@ async def _run_check(
     )
 
 
-async def _check_answers(suite: SuiteRunner, task: Task, candidate: Standing) -> None:
+async def _check_answers(suite: SuiteRunner, task: Task, candidate: BallotCandidate) -> None:
     """Check the candidate against the task's answered questions."""
     test_env = await suite.environments.prepare(task.body.base or candidate.base or "")
     directory = os.path.join(suite.directory, "asked")

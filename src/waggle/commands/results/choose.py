@@ -28,7 +28,7 @@ from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, rulings, votes
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rulings import Ruling
 from waggle.state.agent_questions import QUESTION_NOTE_PREFIX, list_questions
@@ -39,7 +39,7 @@ from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, quote_untrusted, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard, status_cache
-from waggle.worktree.diff import Obeyed, find_sensitive_files_in_commit
+from waggle.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -82,7 +82,9 @@ def build_ranking_model(
     )
 
 
-def find_sensitive_files(context: Context, candidate: Standing | None) -> list[Obeyed]:
+def find_sensitive_files(
+    context: Context, candidate: BallotCandidate | None
+) -> list[SensitiveFile]:
     """Return the files that `candidate` changes and that the user's tools would load or run."""
     if candidate is None or candidate.commit is None:
         return []
@@ -139,7 +141,7 @@ def choose(
     return msgspec.structs.replace(choice, notes=notes)
 
 
-def _record_final_ruling(context: Context, task: Task, winner: Standing | None) -> None:
+def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate | None) -> None:
     """Record a ruling for `winner`, or for the candidate that another device finalized first."""
     from waggle.ledger import factory
     from waggle.ledger.base import WriteConflictError
@@ -309,7 +311,7 @@ def format_run_note(run: ShownRun) -> str:
     )
 
 
-class MadeRemark(Model, frozen=True, kw_only=True):
+class ReviewCommentShape(Model, frozen=True, kw_only=True):
     """A review comment that sent a candidate back to its agent."""
 
     id: str
@@ -320,6 +322,9 @@ class MadeRemark(Model, frozen=True, kw_only=True):
     """The file that the comment refers to; None for the whole candidate."""
     line: int | None
     at: str
+
+
+MadeRemark = ReviewCommentShape  # the released name
 
 
 class Shown(Model, frozen=True, kw_only=True):
@@ -334,9 +339,9 @@ class Shown(Model, frozen=True, kw_only=True):
     checkpoints: list[CheckpointShape]
     failures: list[output.FailedCheck] = msgspec.field(default_factory=list)
     """The output of failed tests."""
-    obeyed: dict[str, list[Obeyed]] = msgspec.field(default_factory=dict)
+    obeyed: dict[str, list[SensitiveFile]] = msgspec.field(default_factory=dict)
     """For each candidate, the changed files that the user's tools would load or run."""
-    remarks: list[MadeRemark] = msgspec.field(default_factory=list)
+    remarks: list[ReviewCommentShape] = msgspec.field(default_factory=list)
     """Review comments on the task's candidates, oldest first."""
     in_review: list[ReviewDiff] = msgspec.field(default_factory=list)
     """The candidates that wait for approval, with their changes to test files."""
@@ -504,9 +509,9 @@ def show(
 
 def _list_review_comments(
     context: Context, task: Task, candidate_ids: Collection[str]
-) -> list[MadeRemark]:
+) -> list[ReviewCommentShape]:
     return [
-        MadeRemark(
+        ReviewCommentShape(
             id=comment.id,
             candidate=comment.candidate,
             by=format_writer(comment.by, context.space.replica),

@@ -12,7 +12,7 @@ import msgspec
 
 from waggle.commands.context import Context
 from waggle.ranking import votes
-from waggle.ranking.ballot import Ballot, Standing
+from waggle.ranking.ballot import Ballot, BallotCandidate
 from waggle.utils.files import read_cache_file, write_cache_file
 
 MAX_RECORDS = 200
@@ -31,7 +31,9 @@ def record_leader(context: Context, task: str, candidate: str) -> None:
         write_cache_file(path, msgspec.json.encode(dict(newest)))
 
 
-def find_previous_leader(context: Context, ballot: Ballot, leader: Standing) -> Standing | None:
+def find_previous_leader(
+    context: Context, ballot: Ballot, leader: BallotCandidate
+) -> BallotCandidate | None:
     """Return the last shown leader if `leader` differs and the caller did not vote for it."""
     last_id = _read_shown_leaders(context).get(_build_reader_key(context, ballot.task))
     shown = next((candidate for candidate in ballot.candidates if candidate.id == last_id), leader)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from waggle.commands.context import Context
 from waggle.ranking import candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.workqueue.scheduling.leaderboard import load_ballot
 
 
-def load_candidate(context: Context, name: str, task: str | None = None) -> Standing:
+def load_candidate(context: Context, name: str, task: str | None = None) -> BallotCandidate:
     """Return a candidate and its evidence, given its id or its agent's name."""
     candidate_id = context.resolve_candidate(name, task, newest=True)
     task_id = candidates.get_task_id(context.space.refresh_view(), candidate_id)

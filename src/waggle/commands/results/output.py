@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_verdict_lines
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import list_failures
 from waggle.ranking.outcome import Status, get_rule_label
 from waggle.ranking.rules import (
@@ -37,7 +37,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.worktree.diff import Obeyed
+from waggle.worktree.diff import SensitiveFile
 
 MAX_PATHS_SHOWN = 5
 QUOTE_BYTES_MAX = 200
@@ -78,7 +78,7 @@ class CandidateShape(Model, frozen=True, kw_only=True):
     """The hosts that the network allow-list kept its author from reaching."""
 
 
-def build_candidate_model(candidate: Standing, *, blind: bool = False) -> CandidateShape:
+def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) -> CandidateShape:
     """Return the result model of a candidate. `blind` hides its author, votes and claims."""
     votes: dict[str, int | str] = {
         "up": count_approvals(candidate),
@@ -126,7 +126,7 @@ def build_candidate_model(candidate: Standing, *, blind: bool = False) -> Candid
     )
 
 
-def find_decision(candidate: Standing) -> Literal["approved", "rejected"] | None:
+def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"] | None:
     """Return the operator's decision on a candidate, if there is one."""
     if candidate.rejected is not None:
         return "rejected"
@@ -168,7 +168,7 @@ class Choice(Model, frozen=True, kw_only=True):
     """A sentence that explains why the top candidate ranks first."""
     disagreed: list[str]
     notes: list[str] = msgspec.field(default_factory=list)
-    obeyed: list[Obeyed] = msgspec.field(default_factory=list)
+    obeyed: list[SensitiveFile] = msgspec.field(default_factory=list)
     """Files that the winner changes and that the user's tools would load or run."""
 
 
@@ -193,7 +193,7 @@ _SHELL_SAFE_WORD = re.compile(r"[\w@%+=:,./-]+")
 """Matches words that need no shell quoting."""
 
 
-def format_sensitive_files(files: Iterable[Obeyed]) -> Iterator[str]:
+def format_sensitive_files(files: Iterable[SensitiveFile]) -> Iterator[str]:
     """Yield a warning for each file that the user's tools load or run."""
     for file in files:
         yield f"! {sanitize_line(file.path)}: {sanitize_line(file.why)}"

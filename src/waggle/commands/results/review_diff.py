@@ -8,7 +8,7 @@ from waggle.commands.context import Context
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.utils.model import Model
@@ -35,11 +35,11 @@ class ReviewDiff(Model, frozen=True, kw_only=True):
 
 
 def list_review_diffs(
-    context: Context, task_candidates: Iterable[Standing], queue_task: CachedTask | None
+    context: Context, task_candidates: Iterable[BallotCandidate], queue_task: CachedTask | None
 ) -> list[ReviewDiff]:
     """Return the test diffs of the candidates in review; `queue_task` is the queue's view."""
 
-    def is_in_review(candidate: Standing) -> bool:
+    def is_in_review(candidate: BallotCandidate) -> bool:
         if candidate.rejected is not None or candidate.ruled > 0:
             return False
         if queue_task is not None and queue_task.result is not None:

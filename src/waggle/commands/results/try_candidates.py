@@ -20,7 +20,7 @@ from waggle.commands.operation import arg, operation
 from waggle.commands.results import lookup
 from waggle.commands.task_tests import build_task_suite, load_task_options
 from waggle.errors import EXIT_FAILED, WaggleError, wrap_unexpected_error
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.candidates import get_task_id
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.scratch_dir import ScratchDir
@@ -91,7 +91,7 @@ def try_(
     return result
 
 
-def _load_commit(context: Context, name: str) -> Standing:
+def _load_commit(context: Context, name: str) -> BallotCandidate:
     candidate = lookup.load_candidate(context, name)
     if candidate.commit is None:
         raise WaggleError(
@@ -143,11 +143,14 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
 
 
 async def _serve_candidates(
-    context: Context, trials: Sequence[tuple[Standing, _TaskSetup]], directory: str, result: Tried
+    context: Context,
+    trials: Sequence[tuple[BallotCandidate, _TaskSetup]],
+    directory: str,
+    result: Tried,
 ) -> None:
     """Serve until cancelled, and fill in `result`. If all candidates fail, raise the last error."""
 
-    async def serve_or_report(candidate: Standing, setup: _TaskSetup) -> None:
+    async def serve_or_report(candidate: BallotCandidate, setup: _TaskSetup) -> None:
         try:
             await _serve_candidate(context, candidate, setup, directory, result)
         except WaggleError as raised:
@@ -171,7 +174,7 @@ async def _serve_candidates(
 
 
 async def _serve_candidate(
-    context: Context, candidate: Standing, setup: _TaskSetup, directory: str, result: Tried
+    context: Context, candidate: BallotCandidate, setup: _TaskSetup, directory: str, result: Tried
 ) -> NoReturn:
     def announce_url(port: int) -> None:
         # Browsers share cookies between the ports of a host, so each candidate gets its own name.
@@ -187,7 +190,9 @@ async def _serve_candidate(
     await application.serve_application(env, commit, setup.settings, run_dir, announce_url)
 
 
-def _build_event(name: EventName, candidate: Standing, setup: _TaskSetup, message: str) -> Event:
+def _build_event(
+    name: EventName, candidate: BallotCandidate, setup: _TaskSetup, message: str
+) -> Event:
     """Return an event whose `message` must not name the agent, which the web UI may be hiding."""
     return Event(
         event=name, task=setup.task, agent=candidate.name, candidate=candidate.id, message=message

@@ -188,7 +188,7 @@ class FileRow(Model, frozen=True, kw_only=True):
     saves: int = 0
 
 
-class FileNews(Model, frozen=True, kw_only=True):
+class SharedFileNotice(Model, frozen=True, kw_only=True):
     """A notice about a shared file."""
 
     path: str
@@ -196,7 +196,10 @@ class FileNews(Model, frozen=True, kw_only=True):
     words: str
 
 
-class LineAtOnce(Model, frozen=True, kw_only=True):
+FileNews = SharedFileNotice  # the released name
+
+
+class ConcurrentLine(Model, frozen=True, kw_only=True):
     """Concurrent versions of one line, and the devices that wrote them."""
 
     path: str
@@ -204,14 +207,17 @@ class LineAtOnce(Model, frozen=True, kw_only=True):
     devices: tuple[str, ...]
 
 
+LineAtOnce = ConcurrentLine  # the released name
+
+
 class SharedList(Model, frozen=True, kw_only=True):
     """The files that this device shares."""
 
     items: tuple[str, ...]
     files: tuple[FileRow, ...]
-    twice: tuple[LineAtOnce, ...]
+    twice: tuple[ConcurrentLine, ...]
     """Lines that several devices changed concurrently. All versions are kept."""
-    news: tuple[FileNews, ...]
+    news: tuple[SharedFileNotice, ...]
     node: bool
 
 
@@ -256,7 +262,7 @@ def files(context: Context) -> SharedList:
             known_texts.load_pending_disk_readings(),
             known_texts.list_notices(),
         )
-        rows, concurrent_edits = [], list[LineAtOnce]()
+        rows, concurrent_edits = [], list[ConcurrentLine]()
         for path in sorted({*local_files, *list_saved_paths(db)}):
             if not find_shared_root(path, items):
                 continue
@@ -285,7 +291,7 @@ def files(context: Context) -> SharedList:
         files=tuple(rows),
         twice=tuple(concurrent_edits),
         news=tuple(
-            FileNews(
+            SharedFileNotice(
                 path=notice.path,
                 at=format_epoch_ms(int(notice.timestamp * 1000)),
                 words=notice.message,
@@ -296,7 +302,7 @@ def files(context: Context) -> SharedList:
     )
 
 
-def _find_concurrent_edits(context: Context, path: str, text: Text) -> Iterator[LineAtOnce]:
+def _find_concurrent_edits(context: Context, path: str, text: Text) -> Iterator[ConcurrentLine]:
     """Yield the lines that several devices changed concurrently in a file's recent saves."""
     changes = []
     for save in list_file_saves(context.space.refresh_view(), path)[-RECENT_SAVES:]:
@@ -307,7 +313,7 @@ def _find_concurrent_edits(context: Context, path: str, text: Text) -> Iterator[
             )
             changes.append(SavedChange(save.replica, *texts))
     for conflict in find_line_conflicts(text, changes):
-        yield LineAtOnce(path=path, lines=conflict.lines, devices=conflict.by)
+        yield ConcurrentLine(path=path, lines=conflict.lines, devices=conflict.by)
 
 
 class SaveRow(Model, frozen=True, kw_only=True):

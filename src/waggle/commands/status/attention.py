@@ -17,7 +17,7 @@ from waggle.commands.members.output import list_agents
 from waggle.commands.results.question import QUESTION_FILE
 from waggle.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.commands.status.summary import RECENT_CANDIDATES
-from waggle.commands.worker.summary import Morning, WaitingTask, build_queue_summary
+from waggle.commands.worker.summary import QueueSummary, WaitingTask, build_queue_summary
 from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.log.entry import format_writer
@@ -128,7 +128,7 @@ def list_effects_in_doubt(context: Context) -> tuple[Need, ...]:
     )
 
 
-def _list_queue_items(summary: Morning | None) -> Iterator[Need]:
+def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
     if summary is None:
         return
     groups: dict[Kind, list[WaitingTask]] = {

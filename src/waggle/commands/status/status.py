@@ -31,7 +31,7 @@ from waggle.commands.status.summary import (
 )
 from waggle.commands.verdict_text import format_label
 from waggle.commands.worker.summary import (
-    Morning,
+    QueueSummary,
     WaitingTask,
     build_queue_summary,
     format_questions,
@@ -143,7 +143,7 @@ class StatusShape(Model, frozen=True, kw_only=True):
     refused: int
     """Logs that partly failed verification."""
     race: LatestRace | None = None
-    work: Morning | None = None
+    work: QueueSummary | None = None
     """The state of the queue, if `waggle work` has run here."""
     race_questions: tuple[WaitingTask, ...] = ()
     """Tasks whose race has an unanswered question from an agent; `why` is the question."""
@@ -256,7 +256,7 @@ def _find_latest_race(context: Context) -> LatestRace | None:
     )
 
 
-def _load_queue_summary(context: Context) -> Morning | None:
+def _load_queue_summary(context: Context) -> QueueSummary | None:
     """Return the queue summary, without loading any queue code if this clone has none."""
     return (
         build_queue_summary(context)

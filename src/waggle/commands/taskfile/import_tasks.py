@@ -19,7 +19,7 @@ from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.state.task_entries import State, TaskAdd
 from waggle.store.journal import JOURNAL_FILE
 from waggle.taskfile.formats.model import Omission
-from waggle.taskfile.importer import Destination, ImportOptions, import_task_file
+from waggle.taskfile.importer import ImportDestination, ImportOptions, import_task_file
 from waggle.taskfile.writer import EntryWriter, PlannedChange
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line
@@ -28,13 +28,16 @@ SKIPPED_SHOWN_MAX = 10
 """How many skipped lines are printed for each reason. A dry run prints all."""
 
 
-class NotRead(Model, frozen=True, kw_only=True):
+class UnimportedPart(Model, frozen=True, kw_only=True):
     """A part of a file that was not imported, with the reason."""
 
     line: int
     """Its line number, or 0 if the format has none."""
     text: str
     reason: str
+
+
+NotRead = UnimportedPart  # the released name
 
 
 class Imported(Model, frozen=True, kw_only=True):
@@ -46,7 +49,7 @@ class Imported(Model, frozen=True, kw_only=True):
     """The tasks whose lines were changed."""
     removed: list[str]
     """The tasks whose lines were deleted."""
-    not_read: list[NotRead]
+    not_read: list[UnimportedPart]
     rendered: bool
     """False if the file could not be re-rendered because it was edited during the import."""
     rewritten: bool = False
@@ -55,9 +58,9 @@ class Imported(Model, frozen=True, kw_only=True):
     """Notes on lines that may have been interpreted unexpectedly."""
     format: str = "queue"
     """The format that was recognized, such as `markdown`, `spec-kit` or `jira`."""
-    skipped: list[NotRead] = msgspec.field(default_factory=list)
+    skipped: list[UnimportedPart] = msgspec.field(default_factory=list)
     """The parts of the file that are not tasks, such as notes."""
-    unresolved: list[NotRead] = msgspec.field(default_factory=list)
+    unresolved: list[UnimportedPart] = msgspec.field(default_factory=list)
     """The tasks that were imported without a dependency that the file does not contain."""
     dry_run: bool = False
     planned: list[PlannedChange] = msgspec.field(default_factory=list)
@@ -97,7 +100,7 @@ def _format_planned_change(change: PlannedChange) -> str:
     return f"{line}  (after {format_truncated_list(change.depends, 5)})" if change.depends else line
 
 
-def _format_skipped(skipped: Sequence[NotRead], limit: int | None) -> Iterator[str]:
+def _format_skipped(skipped: Sequence[UnimportedPart], limit: int | None) -> Iterator[str]:
     ordered = sorted(skipped, key=lambda part: part.reason)
     for reason, group in groupby(ordered, key=lambda part: part.reason):
         parts = list(group)
@@ -179,7 +182,7 @@ def import_queue_file(
         writers.append(EntryWriter(context.space, context.agent, build_template, LEASE_S))
         return writers[-1]
 
-    destination = Destination(
+    destination = ImportDestination(
         work_tree=context.cwd_repository.work_tree,
         has_store=os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)),
         open_space=lambda: context.space,
@@ -206,5 +209,7 @@ def import_queue_file(
     )
 
 
-def _convert_omissions(omissions: Iterable[Omission]) -> list[NotRead]:
-    return [NotRead(line=part.line, text=part.text, reason=part.reason) for part in omissions]
+def _convert_omissions(omissions: Iterable[Omission]) -> list[UnimportedPart]:
+    return [
+        UnimportedPart(line=part.line, text=part.text, reason=part.reason) for part in omissions
+    ]

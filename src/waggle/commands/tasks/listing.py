@@ -23,7 +23,7 @@ from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.state.fields import get_task_state_candidate
 from waggle.state.task_entries import State
-from waggle.state.task_lists import Needed
+from waggle.state.task_lists import TaskDependency
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
@@ -31,7 +31,7 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
-    from waggle.ranking.ballot import Standing
+    from waggle.ranking.ballot import BallotCandidate
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -42,7 +42,7 @@ class TaskRows(Model, frozen=True, kw_only=True):
     tasks: list[output.TaskRow]
     cycles: list[tuple[str, ...]]
     """Dependency cycles among open tasks. None of these tasks can become ready."""
-    lost: list[output.Lost]
+    lost: list[output.LostClaim]
     """The caller's claims that lost to another agent's."""
     more: bool
     """Whether there are more tasks beyond the limit."""
@@ -166,7 +166,7 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """The candidate that completed the task, if one was recorded."""
     conflicts: list[output.ConflictShape]
     claims: list[ClaimShape]
-    needs: list[Needed]
+    needs: list[TaskDependency]
     dependents: list[str]
     cycle: tuple[str, ...]
     """The dependency cycle that contains the task; empty if there is none."""
@@ -273,7 +273,9 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     )
 
 
-def _find_best_candidate(context: Context, task: str, preferred: str | None) -> Standing | None:
+def _find_best_candidate(
+    context: Context, task: str, preferred: str | None
+) -> BallotCandidate | None:
     """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
     if not candidates.exist_for_task(context.space.refresh_view(), task):
         return None

@@ -24,7 +24,7 @@ from waggle.state.fields import (
 )
 from waggle.state.registers import Register
 from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
-from waggle.state.task_lists import Needed
+from waggle.state.task_lists import TaskDependency
 from waggle.state.tasks import Task
 from waggle.utils.ids import blake2b, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
@@ -86,7 +86,7 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     """The agent that must work on it; empty if any agent may."""
     blockers: int
     """The number of unfinished dependencies."""
-    waits: tuple[Needed, ...] = ()
+    waits: tuple[TaskDependency, ...] = ()
     """Those dependencies, with their states."""
     holder: str | None
     """The holder of the active claim, as `replica/agent`."""
@@ -118,12 +118,15 @@ class ConflictShape(Model, frozen=True, kw_only=True):
     values: list[WriteShape]
 
 
-class Lost(Model, frozen=True, kw_only=True):
+class LostClaim(Model, frozen=True, kw_only=True):
     """One of the caller's claims that lost to another agent's."""
 
     task: str
     title: str
     to: str | None
+
+
+Lost = LostClaim  # the released name
 
 
 def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
@@ -225,7 +228,7 @@ def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) ->
         yield f"not removed: the removal did not include an edit by {editors}"
 
 
-def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[Needed, ...]:
+def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[TaskDependency, ...]:
     """Return the dependencies that an open task is still waiting for."""
     if not task.blockers or task.state != "open":
         return ()
@@ -237,7 +240,7 @@ def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[Ne
 
 
 def format_unblock_hints(
-    task: Task, waits: Sequence[Needed], render_command: Callable[[str], str]
+    task: Task, waits: Sequence[TaskDependency], render_command: Callable[[str], str]
 ) -> Iterator[str]:
     """Yield a task's dependencies that can never finish, and how to unblock it."""
     stuck = [dependency for dependency in waits if dependency.state != "open"]
@@ -351,10 +354,10 @@ def list_claimed_tasks(context: Context) -> list[ClaimedTask]:
     return claimed
 
 
-def list_lost_claims(context: Context) -> list[Lost]:
+def list_lost_claims(context: Context) -> list[LostClaim]:
     """Return the caller's claims on open tasks that lost to another agent's."""
     return [
-        Lost(
+        LostClaim(
             task=claimed.task.id,
             title=claimed.task.body.title,
             to=claimed.winner.by if claimed.winner else None,
@@ -400,7 +403,7 @@ def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
             )
 
 
-def format_lost_claims(lost_claims: Iterable[Lost]) -> Iterator[str]:
+def format_lost_claims(lost_claims: Iterable[LostClaim]) -> Iterator[str]:
     for claim in lost_claims:
         winner_text = f" to {format_writer(claim.to)}" if claim.to else ""
         yield (

@@ -23,7 +23,7 @@ _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
 _UNITS = {"m": "minutes", "h": "hours", "d": "days"}
 
 
-class CostOf(Model, frozen=True, kw_only=True):
+class CostRow(Model, frozen=True, kw_only=True):
     """The cost of one task, agent or day."""
 
     name: str
@@ -33,14 +33,17 @@ class CostOf(Model, frozen=True, kw_only=True):
     cost: Cost
 
 
+CostOf = CostRow  # the released name
+
+
 class Costs(Model, frozen=True, kw_only=True):
     """The cost of runs, including unfinished ones."""
 
     total: Cost
-    tasks: list[CostOf]
+    tasks: list[CostRow]
     """Most expensive first."""
-    agents: list[CostOf]
-    nights: list[CostOf]
+    agents: list[CostRow]
+    nights: list[CostRow]
     """Days from noon to noon, newest first."""
 
 
@@ -101,12 +104,12 @@ def cost(
         item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
     }
 
-    def group_by(key: Callable[[Usage], str]) -> list[CostOf]:
+    def group_by(key: Callable[[Usage], str]) -> list[CostRow]:
         groups: dict[str, list[Usage]] = {}
         for item in usages:
             groups.setdefault(key(item), []).append(item)
         return [
-            CostOf(name=name, title=titles.get(name, ""), cost=costs.sum_costs(group, accepted))
+            CostRow(name=name, title=titles.get(name, ""), cost=costs.sum_costs(group, accepted))
             for name, group in groups.items()
         ]
 
@@ -120,7 +123,7 @@ def cost(
     )
 
 
-def _sort_by_cost(rows: Sequence[CostOf]) -> list[CostOf]:
+def _sort_by_cost(rows: Sequence[CostRow]) -> list[CostRow]:
     return sorted(rows, key=lambda row: (-(row.cost.cost_microusd or 0), -(row.cost.tokens or 0)))
 
 

@@ -21,7 +21,7 @@ from waggle.commands.context import Context, Durable
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.sandbox_options import SandboxOpt
-from waggle.commands.taskfile.import_tasks import NotRead, import_queue_file
+from waggle.commands.taskfile.import_tasks import UnimportedPart, import_queue_file
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.network.hosts import describe_denied_hosts
@@ -59,13 +59,13 @@ Tasks that can run in parallel should change different files. Write as few tasks
 needs, at most {most}, and put nothing else in that file."""
 
 
-class Proposal(Struct, frozen=True, kw_only=True):
+class StoredProposal(Struct, frozen=True, kw_only=True):
     """An agent's proposal, as it is stored on disk."""
 
     agent: str
     lines: tuple[QueueLine, ...]
     """Numbered from 1."""
-    not_read: tuple[NotRead, ...]
+    not_read: tuple[UnimportedPart, ...]
     left_out: int
     tokens: int | None
     cost_microusd: int | None
@@ -89,7 +89,7 @@ class Planned(Model, frozen=True, kw_only=True):
 
     agent: str
     tasks: list[ProposedShape]
-    not_read: list[NotRead]
+    not_read: list[UnimportedPart]
     """Lines that could not be parsed as tasks, with the reasons."""
     left_out: int
     """How many tasks were proposed beyond the limit."""
@@ -171,7 +171,7 @@ def plan(
     key = context.get_stored_idempotency_key()
     name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
     path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
-    cached = read_cache_file(f"{path}.json", Proposal) if key else None
+    cached = read_cache_file(f"{path}.json", StoredProposal) if key else None
     proposal = cached or _request_proposal(
         context,
         context.expand_file_argument(goal),
@@ -215,7 +215,7 @@ def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> 
 
 def _request_proposal(
     context: Context, goal: str, agent: str, path: str, options: sandbox_options.SandboxOptions
-) -> Proposal:
+) -> StoredProposal:
     """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
     if not goal.strip():
         raise WaggleError(
@@ -274,7 +274,7 @@ _NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
 """The start of a line in a numbered list, which some agents write instead."""
 
 
-def parse_proposal(answer: ClientAnswer) -> Proposal:
+def parse_proposal(answer: ClientAnswer) -> StoredProposal:
     """Parse an agent's answer into tasks, keeping only titles, dependencies and priorities.
 
     An agent may not specify commands to run or assign agents, so such tags are dropped.
@@ -287,14 +287,14 @@ def parse_proposal(answer: ClientAnswer) -> Proposal:
     rows = rows or [
         _NUMBERED_LINE.sub(r"- [seq:\1] ", row) for row in output_lines if _NUMBERED_LINE.match(row)
     ]
-    lines, invalid = list[QueueLine](), list[NotRead]()
+    lines, invalid = list[QueueLine](), list[UnimportedPart]()
     for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
         try:
             lines.append(_keep_allowed_task_fields(parse_line(row)))
         except LineError as error:
-            invalid.append(NotRead(line=number, text=row, reason=str(error)))
+            invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
     numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
-    return Proposal(
+    return StoredProposal(
         agent=answer.command.name,
         lines=tuple(
             msgspec.structs.replace(
@@ -355,7 +355,7 @@ def _add_selected_tasks(
     lines: Sequence[QueueLine],
     selected: Collection[int],
     tests: tuple[str, ...],
-) -> tuple[dict[str, str], list[NotRead]]:
+) -> tuple[dict[str, str], list[UnimportedPart]]:
     """Add the selected tasks, and return their ids by number and the rejected lines.
 
     Dependencies on tasks that were not selected are dropped.

@@ -23,7 +23,7 @@ from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
@@ -42,7 +42,7 @@ CHANGED_LINES_MAX = 12
 """The most changed lines to show. For a larger change only the count is shown."""
 
 
-class SentBack(Model, frozen=True, kw_only=True):
+class RevisionResult(Model, frozen=True, kw_only=True):
     """The outcome of sending a candidate back with review comments."""
 
     task: str
@@ -70,7 +70,10 @@ class SentBack(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _format_revision_result(result: SentBack) -> Iterator[str]:
+SentBack = RevisionResult  # the released name
+
+
+def _format_revision_result(result: RevisionResult) -> Iterator[str]:
     task = shorten_id(result.task)
     if result.result is None:
         note = f": {sanitize_line(result.note, 400)}" if result.note else ""
@@ -121,7 +124,7 @@ def remark(
     agent: Annotated[
         str | None, opt("use a different agent: a client or a command line", "CMD")
     ] = None,
-) -> SentBack:
+) -> RevisionResult:
     """Send review comments to a candidate's agent.
 
     The agent continues from the candidate's files and, if its client supports it, from its
@@ -325,7 +328,9 @@ def _get_run(context: Context, task: Task, slot: int) -> Run:
 # --- the outcome ---------------------------------------------------------------------------------
 
 
-def _build_revision_result(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
+def _build_revision_result(
+    context: Context, task: Task, candidate_id: str, slot: int
+) -> RevisionResult:
     space, repository = context.space, context.repository
     run = _get_run(context, task, slot)
     ballot = leaderboard.load_ballot(space, task.id)
@@ -342,7 +347,7 @@ def _build_revision_result(context: Context, task: Task, candidate_id: str, slot
         ]
         lines = _list_changed_lines(repository, old.commit, new.commit)
     is_from_queue = bool(candidates.get_origin(space.refresh_view(), candidate_id).worked)
-    return SentBack(
+    return RevisionResult(
         task=task.id,
         remarks=[item.id for item in comments],
         agent=run.name,
@@ -358,7 +363,7 @@ def _build_revision_result(context: Context, task: Task, candidate_id: str, slot
     )
 
 
-def _has_passed(candidate: Standing, *, is_from_queue: bool) -> bool:
+def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
     verdict = candidate.verdict
     if is_from_queue and verdict is not None:  # the queue excuses tests that fail on the target
         return verdict.is_accepted or verdict.awaits_review

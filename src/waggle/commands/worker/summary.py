@@ -54,7 +54,7 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The tasks that have to be done or approved first."""
 
 
-class Resting(Model, frozen=True, kw_only=True):
+class ClientBackoff(Model, frozen=True, kw_only=True):
     """An agent client that is backing off and starts no runs."""
 
     name: str
@@ -62,7 +62,10 @@ class Resting(Model, frozen=True, kw_only=True):
     until: str | None
 
 
-class Morning(Model, frozen=True, kw_only=True):
+Resting = ClientBackoff  # the released name
+
+
+class QueueSummary(Model, frozen=True, kw_only=True):
     """A summary of the task queue."""
 
     seen: str
@@ -78,7 +81,7 @@ class Morning(Model, frozen=True, kw_only=True):
     failed: list[WaitingTask]
     for_you: list[WaitingTask]
     """Tasks whose candidates need `approve` or `reject`."""
-    resting: list[Resting]
+    resting: list[ClientBackoff]
     cost_microusd: int | None
     """The cost of the last 24 hours, as far as clients report it."""
     results: list[WaitingTask] = msgspec.field(default_factory=list)
@@ -105,7 +108,10 @@ class Morning(Model, frozen=True, kw_only=True):
     """The tests that verdicts or tests of the branch reported as flaky in the last week."""
 
 
-def build_queue_summary(context: Context) -> Morning | None:
+Morning = QueueSummary  # the released name
+
+
+def build_queue_summary(context: Context) -> QueueSummary | None:
     """Return the queue's summary, or None if no worker has ever run on this device."""
     cached = status_cache.load_status(context.space.store_dir)
     if cached is None or not cached.tasks:
@@ -145,7 +151,7 @@ def build_queue_summary(context: Context) -> Morning | None:
     def select_by_state(state: str) -> list[WaitingTask]:
         return [task for task in tasks if cached.tasks[task.task].state == state]
 
-    return Morning(
+    return QueueSummary(
         seen=format_local_time(cached.at_ms),
         onto=cached.onto,
         to_land=len(cached.tips),
@@ -197,7 +203,9 @@ def _build_waiting_task_models(
     return sorted(tasks, key=lambda task: -task.holds_up)
 
 
-def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
+def _list_paused_agents(
+    context: Context, db: sqlite3.Connection, now_ms: int
+) -> list[ClientBackoff]:
     """Return the agents that are paused on any trusted device, for example by a rate limit.
 
     An agent with no known end time is listed for a day, or until it has run again.
@@ -205,7 +213,7 @@ def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -
     if not runs.has_paused_run(db):
         return []
     trusted = get_trusted_replicas(db, context.space.replica)
-    paused: dict[str, Resting] = {}
+    paused: dict[str, ClientBackoff] = {}
     for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
         if run.replica not in trusted or run.status in {None, "stopped"}:
             continue
@@ -214,11 +222,11 @@ def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -
             paused.pop(name, None)
         elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
             until = format_local_time(run.until) if run.until else None
-            paused[name] = Resting(name=name, why=run.note, until=until)
+            paused[name] = ClientBackoff(name=name, why=run.note, until=until)
     return list(paused.values())
 
 
-def format_queue_summary(summary: Morning) -> Iterator[str]:
+def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     """Yield the queue's state, starting with what needs a person. Reasons are never truncated."""
     for task in summary.failed[:ROWS_MAX]:
         yield from verdict_text.format_heading_with_reason(
@@ -276,7 +284,7 @@ def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 
 
-def _format_landing(summary: Morning) -> Iterator[str]:
+def _format_landing(summary: QueueSummary) -> Iterator[str]:
     if summary.stuck:
         yield f"nothing can land: {summary.stuck}"
     else:

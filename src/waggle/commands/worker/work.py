@@ -54,7 +54,7 @@ NO_END_MS = 2**53
 """The end time of a worker that runs until it is stopped."""
 
 
-class Worked(Model, frozen=True, kw_only=True):
+class QueueRunResult(Model, frozen=True, kw_only=True):
     """The outcome of a queue run on this device."""
 
     started: int
@@ -74,7 +74,10 @@ class Worked(Model, frozen=True, kw_only=True):
     """False if agents ran and their candidates have not reached every remote."""
 
 
-def _format_queue_run_result(result: Worked) -> Iterator[str]:
+Worked = QueueRunResult  # the released name
+
+
+def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield f"started {format_count(result.started, 'agent run')}"
     yield from format_branch_status(result.branch)
     yield from format_linked_tasks(result.forge)
@@ -95,7 +98,7 @@ def _format_queue_run_result(result: Worked) -> Iterator[str]:
         )
 
 
-def _get_exit_status(result: Worked) -> int:
+def _get_exit_status(result: QueueRunResult) -> int:
     if not result.pushed:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
@@ -111,7 +114,7 @@ def _get_exit_status(result: Worked) -> int:
     status=_get_exit_status,
     race_refusal="a running agent cannot start other agents",
 )
-def work(context: Context, request: WorkRequest) -> Worked:
+def work(context: Context, request: WorkRequest) -> QueueRunResult:
     """Run agents on the task queue and merge passing changes.
 
     Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
@@ -136,7 +139,7 @@ def _process_queue(
     until_ms: int | None,
     monitor: WorkerMonitor,
     departure: Departure,
-) -> Worked:
+) -> QueueRunResult:
     context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
     repository = context.repository
     onto = target.fetch_target_branch(repository, request.onto or "", context.environ)
@@ -178,7 +181,7 @@ def _process_queue(
             ) from error
         finally:
             context.space.commit_journal()
-    return Worked(
+    return QueueRunResult(
         started=summary.started,
         landed=list(summary.landed),
         branch=branch,

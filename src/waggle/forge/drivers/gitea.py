@@ -12,7 +12,7 @@ from waggle.forge.errors import ForgeError, make_missing_label_error
 from waggle.forge.http import HttpClient, Params
 from waggle.forge.model import (
     Access,
-    Check,
+    CiCheck,
     Comment,
     CommitStatus,
     ForgeLocation,
@@ -378,7 +378,7 @@ class GiteaDriver:
 
     # --- CI --------------------------------------------------------------------------------------
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         if not pull.head:
             return []
         path = f"{self._root}/commits/{pull.head}/status"
@@ -386,7 +386,7 @@ class GiteaDriver:
         latest = {status.context: status for status in sorted(statuses, key=lambda found: found.id)}
         return [status.convert(pull.head) for _, status in sorted(latest.items())]
 
-    def read_check_log(self, check: Check) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         if not check.log_id:
             return ""
         try:

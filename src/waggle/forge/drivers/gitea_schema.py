@@ -238,9 +238,9 @@ class Status(Struct):
     description: str = ""
     target_url: str = ""
 
-    def convert(self, commit: str) -> model.Check:
+    def convert(self, commit: str) -> model.CiCheck:
         job = _ACTIONS_JOB_PATTERN.search(self.target_url)
-        return model.Check(
+        return model.CiCheck(
             name=self.context,
             state=_CHECK_STATES.get(self.status, "pending"),
             description=self.description,

@@ -20,7 +20,7 @@ from waggle.forge.errors import ForgeError, make_missing_label_error
 from waggle.forge.http import HttpClient
 from waggle.forge.model import (
     Access,
-    Check,
+    CiCheck,
     Comment,
     CommitStatus,
     ForgeLocation,
@@ -340,10 +340,10 @@ class GitHubDriver:
 
     # --- CI --------------------------------------------------------------------------------------
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         return self._checks.list_checks(pull.head)
 
-    def read_check_log(self, check: Check) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         return self._checks.read_log(check)
 
     def can_set_status(self, pull: PullRequest) -> bool:  # noqa: ARG002 - only GitLab needs it

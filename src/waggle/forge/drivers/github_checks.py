@@ -12,7 +12,7 @@ from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.drivers import github_types as api
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, Params
-from waggle.forge.model import Check, CheckState
+from waggle.forge.model import CheckState, CiCheck
 
 T = TypeVar("T")
 
@@ -36,7 +36,7 @@ class CheckReader:
         self._repo = client.repository_path
         self._refusals: dict[str, ForgeError] = {}
 
-    def list_checks(self, commit: str) -> list[Check]:
+    def list_checks(self, commit: str) -> list[CiCheck]:
         """Return one check for each name. If several jobs share a name, the worst one counts."""
         # The combined state is not used, because it is `pending` for a commit without statuses.
         statuses = self._client.get_pages(
@@ -47,7 +47,7 @@ class CheckReader:
         by_name = {check.name: check for check in checks}
         return [by_name[name] for name in sorted(by_name)]
 
-    def read_log(self, check: Check) -> str:
+    def read_log(self, check: CiCheck) -> str:
         """Return the end of a job's log, or the report of another app's check run."""
         kind, _, number = check.log_id.partition(":")
         if kind == "job":
@@ -65,7 +65,7 @@ class CheckReader:
         report = "\n\n".join(filter(None, (output.summary, output.text)))
         return report.encode()[-CHECK_LOG_BYTES_MAX:].decode(errors="ignore")
 
-    def _list_runs(self, commit: str) -> list[Check]:
+    def _list_runs(self, commit: str) -> list[CiCheck]:
         path = f"{self._repo}/commits/{commit}/check-runs"
         runs = self._list_if_allowed("check_runs", path, api.CheckRun, {"filter": "latest"})
         params = {"head_sha": commit, "exclude_pull_requests": "true"}
@@ -135,8 +135,8 @@ def _describe_conclusion(conclusion: str | None) -> str:
     return "" if conclusion in {None, "success", "failure"} else str(conclusion).replace("_", " ")
 
 
-def _convert_status(status: api.Status) -> Check:
-    return Check(
+def _convert_status(status: api.Status) -> CiCheck:
+    return CiCheck(
         name=status.context,
         state=_get_state(status.state),
         description=status.description or "",
@@ -144,9 +144,9 @@ def _convert_status(status: api.Status) -> Check:
     )
 
 
-def _convert_run(run: api.CheckRun) -> Check:
+def _convert_run(run: api.CheckRun) -> CiCheck:
     is_job = run.app is not None and run.app.slug == ACTIONS_APP
-    return Check(
+    return CiCheck(
         name=run.name,
         state=_get_state(run.conclusion),
         description=run.output.title or _describe_conclusion(run.conclusion),
@@ -155,8 +155,8 @@ def _convert_run(run: api.CheckRun) -> Check:
     )
 
 
-def _convert_workflow(workflow: api.WorkflowRun) -> Check:
-    return Check(
+def _convert_workflow(workflow: api.WorkflowRun) -> CiCheck:
+    return CiCheck(
         name=workflow.name or workflow.path,
         state=_get_state(workflow.conclusion),
         description=_describe_conclusion(workflow.conclusion),

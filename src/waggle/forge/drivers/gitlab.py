@@ -14,7 +14,7 @@ from waggle.forge.errors import ForgeError, make_bad_response_error, make_missin
 from waggle.forge.http import PAGES_MAX, HttpClient, Params
 from waggle.forge.model import (
     Access,
-    Check,
+    CiCheck,
     Comment,
     CommitStatus,
     ForgeLocation,
@@ -343,10 +343,10 @@ class GitLabDriver:
 
     # --- CI --------------------------------------------------------------------------------------
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         return self._pipelines.list_checks(pull)
 
-    def read_check_log(self, check: Check) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         return self._pipelines.read_log(check)
 
     def can_set_status(self, pull: PullRequest) -> bool:

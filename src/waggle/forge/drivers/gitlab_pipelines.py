@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from waggle.forge.drivers.gitlab_responses import Commit, Job, MergeRequest, Pipeline
 from waggle.forge.http import HttpClient
-from waggle.forge.model import Check, CheckState, CommitStatus, PullRequest
+from waggle.forge.model import CheckState, CiCheck, CommitStatus, PullRequest
 
 CHILD_PIPELINE_DEPTH_MAX = 2
 """GitLab's own limit."""
@@ -34,14 +34,14 @@ class Pipelines:
         self._project = client.repository_path
         self._accepts_status: dict[str, bool] = {}
 
-    def list_checks(self, pull: PullRequest) -> list[Check]:
+    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         pipeline, statuses = self._read_statuses(pull)
         if pipeline is None:
             return []
         checks = self._describe_statuses(pipeline, statuses, CHILD_PIPELINE_DEPTH_MAX)
         return sorted(checks, key=lambda check: check.name)
 
-    def read_log(self, check: Check) -> str:
+    def read_log(self, check: CiCheck) -> str:
         if not check.log_id:
             return ""
         path = f"{self._project}/jobs/{quote(check.log_id, safe='')}/trace"
@@ -103,12 +103,12 @@ class Pipelines:
 
     def _describe_statuses(
         self, pipeline: Pipeline, statuses: list[Job], depth: int
-    ) -> list[Check]:
+    ) -> list[CiCheck]:
         """Convert `statuses`. Only a failure is worth the requests for its job and its log."""
         if pipeline.status == "failed" and not statuses:
             reason = pipeline.yaml_errors or "The pipeline failed before it ran a job."
             return [
-                Check(name="pipeline", state="failure", description=reason, url=pipeline.web_url)
+                CiCheck(name="pipeline", state="failure", description=reason, url=pipeline.web_url)
             ]
         if not any(job.status == "failed" for job in statuses):
             return [_convert_job(job, pipeline) for job in statuses]
@@ -123,7 +123,7 @@ class Pipelines:
                 checks += self._list_child_failures(pipeline, bridge, depth - 1)
         return checks
 
-    def _list_child_failures(self, parent: Pipeline, bridge: Job, depth: int) -> list[Check]:
+    def _list_child_failures(self, parent: Pipeline, bridge: Job, depth: int) -> list[CiCheck]:
         """Return the jobs that made the trigger job `bridge` fail, if they are in this project."""
         child = bridge.downstream_pipeline
         if not child or child.project_id != parent.project_id or _get_state(bridge) != "failure":
@@ -144,14 +144,14 @@ def _get_state(job: Job) -> CheckState:
     return "failure" if job.status == "failed" else "pending"
 
 
-def _convert_job(job: Job, pipeline: Pipeline, *, has_log: bool = False) -> Check:
+def _convert_job(job: Job, pipeline: Pipeline, *, has_log: bool = False) -> CiCheck:
     state = _get_state(job)
     description = job.description or (job.failure_reason or "").replace("_", " ")
     for prefix, posted_state in _STATE_BY_PREFIX.items():
         if job.status == "skipped" and description.startswith(prefix):
             state, description = posted_state, description.removeprefix(prefix)
             break
-    return Check(
+    return CiCheck(
         name=job.name,
         state=state,
         description=description,

@@ -22,7 +22,7 @@ import sys
 import tempfile
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import msgspec
 from msgspec import Struct
@@ -30,6 +30,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox import variables
+from waggle.sandbox.base import Sandbox
 from waggle.sandbox.service_spec import Service, ServiceError, Services
 from waggle.sandbox.services import compose_rules, keeper
 from waggle.utils.files import (
@@ -39,9 +40,6 @@ from waggle.utils.files import (
     write_private_file,
 )
 from waggle.utils.text import sanitize_line
-
-if TYPE_CHECKING:
-    from waggle.sandbox.base import Sandbox
 
 CONSENT_DIR = "allowed-services"
 MESSAGE_CHARS_MAX = 1500

@@ -66,7 +66,7 @@ class Server(Struct, frozen=True, kw_only=True):
     """The variables that lead clients to it."""
 
 
-class Preset(Struct, frozen=True, kw_only=True):
+class ServicePreset(Struct, frozen=True, kw_only=True):
     """A server that waggle knows how to find and run."""
 
     programs: tuple[str, ...]
@@ -204,7 +204,7 @@ def _raise_for_problem(name: str, problem: str) -> None:
 
 
 PRESETS = {
-    "postgres": Preset(
+    "postgres": ServicePreset(
         programs=("postgres",),
         extra_dirs=(
             "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/opt/postgresql*/bin",
@@ -213,7 +213,7 @@ PRESETS = {
         install_hint="`apt install postgresql` or `brew install postgresql`",
         prepare=_prepare_postgres,
     ),
-    "redis": Preset(
+    "redis": ServicePreset(
         programs=("redis-server", "valkey-server"),
         install_hint="`apt install redis-server` or `brew install redis`",
         prepare=_prepare_redis,

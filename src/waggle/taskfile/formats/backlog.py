@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_text
-from waggle.taskfile.formats.model import Omission, SourceTask, TaskList
+from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 
 FRONT_MATTER_CHARS_MAX = 16 * 1024
@@ -29,9 +29,9 @@ def is_backlog_task(text: str) -> bool:
     )
 
 
-def read_backlog(texts_by_name: Mapping[str, str]) -> TaskList:
+def read_backlog(texts_by_name: Mapping[str, str]) -> ParsedTaskList:
     """Return the tasks of these files, in the order of the board."""
-    result = TaskList(format="backlog", tasks=[], is_export=True)
+    result = ParsedTaskList(format="backlog", tasks=[], is_export=True)
     ranked: list[tuple[float, list[int], SourceTask]] = []
     for name, text in texts_by_name.items():
         match = _FRONT_MATTER.match(text)

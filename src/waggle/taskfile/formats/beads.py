@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_records, get_text
-from waggle.taskfile.formats.model import Omission, SourceTask, TaskList, join_sections
+from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 
 _BLOCKING_LINKS = frozenset({"blocks", "blocked-by", "conditional-blocks", "waits-for", ""})
@@ -13,11 +13,11 @@ _BLOCKING_LINKS = frozenset({"blocks", "blocked-by", "conditional-blocks", "wait
 _BOOKKEEPING_TYPES = frozenset({"message", "event", "agent", "role", "rig"})
 
 
-def read_beads(records: Sequence[tuple[int, Record]]) -> TaskList | None:
+def read_beads(records: Sequence[tuple[int, Record]]) -> ParsedTaskList | None:
     """Return the issues among (line number, record) pairs, or None if this is another format."""
     if not any({"id", "title"} <= record.keys() and _is_issue(record) for _, record in records):
         return None
-    result = TaskList(format="beads", tasks=[], is_export=True)
+    result = ParsedTaskList(format="beads", tasks=[], is_export=True)
     issues: dict[str, SourceTask] = {}
     for line, record in records:
         task = _read_issue(line, record)

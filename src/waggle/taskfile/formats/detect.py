@@ -22,7 +22,7 @@ from waggle.taskfile.formats import (
     tracker_csv,
 )
 from waggle.taskfile.formats.json_values import Record
-from waggle.taskfile.formats.model import TaskList, build_format_error
+from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.taskfile.limits import TASKS_MAX, check_limit
 from waggle.utils.text import format_truncated_list, sanitize_line
 
@@ -45,7 +45,7 @@ def is_markdown(name: str, text: str) -> bool:
 
 def read_task_list(
     name: str, text: str, *, tag: str | None = None, known_titles: Collection[str] = ()
-) -> TaskList:
+) -> ParsedTaskList:
     """Read the file `name`, whose `text` has Unix line ends; raise `invalid` or `limit`.
 
     `tag` selects a Task Master tag. `known_titles` are the tasks of earlier imports of the file.
@@ -80,7 +80,7 @@ def _describe_first_line(text: str) -> str:
     return f"line {number} is {excerpt!r}"
 
 
-def _read_markdown(name: str, text: str, known_titles: Collection[str]) -> TaskList:
+def _read_markdown(name: str, text: str, known_titles: Collection[str]) -> ParsedTaskList:
     if backlog.is_backlog_task(text):
         return backlog.read_backlog({name: text})
     document = parse_document(text)
@@ -98,7 +98,7 @@ def _read_markdown(name: str, text: str, known_titles: Collection[str]) -> TaskL
     return markdown_list.read_markdown_list(document, known_titles)
 
 
-def _read_json(text: str, tag: str | None) -> TaskList:
+def _read_json(text: str, tag: str | None) -> ParsedTaskList:
     json_values.check_json_size(text)
     if _JSON_LINES_START.match(text):
         return _read_issues(_decode_json_lines(text))
@@ -124,9 +124,9 @@ def _decode_json_lines(text: str) -> list[tuple[int, Record]]:
     return records
 
 
-def _read_issues(records: list[tuple[int, Record]]) -> TaskList:
+def _read_issues(records: list[tuple[int, Record]]) -> ParsedTaskList:
     if not records:  # `gh issue list` found no issues.
-        return TaskList(format="github", tasks=[], is_export=True)
+        return ParsedTaskList(format="github", tasks=[], is_export=True)
     result = github.read_github([record for _, record in records]) or beads.read_beads(records)
     if result is None:
         raise _build_unknown_json_error(records[0][1])

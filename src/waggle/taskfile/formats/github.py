@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_text
-from waggle.taskfile.formats.model import Omission, SourceTask, TaskList, join_sections
+from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
 from waggle.taskfile.formats.vocabulary import parse_status
 
 _ISSUE_URL = re.compile(r"https?://([^/]+/[^/]+/[^/]+)/issues/(\d+)")
@@ -21,7 +21,7 @@ _TASK_FIELDS = {"state": ("state", "closed"), "prompt": ("body",), "labels": ("l
 """The JSON fields from which each task field is read."""
 
 
-def read_github(records: Sequence[Record]) -> TaskList | None:
+def read_github(records: Sequence[Record]) -> ParsedTaskList | None:
     """Return the issues, or None if this is another format."""
     first = records[0]
     has_state = get_text(first, "state").lower() in {"open", "closed"}
@@ -29,7 +29,7 @@ def read_github(records: Sequence[Record]) -> TaskList | None:
         has_state or "number" in first or _match_url(first) or first.keys() == {"title", "body"}
     ):
         return None
-    result = TaskList(format="github", tasks=[])
+    result = ParsedTaskList(format="github", tasks=[])
     repositories = {match[1].lower() for record in records if (match := _match_url(record))}
     for record in records:
         task = _read_issue(record, with_repository=len(repositories) > 1)

@@ -8,21 +8,21 @@ from waggle.state.task_entries import State
 from waggle.taskfile.diff import LOOKS_DONE_REASON, NO_BULLET_REASON, looks_done
 from waggle.taskfile.document import ParsedDocument, TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
-from waggle.taskfile.formats.model import Omission, SourceTask, Status, TaskList
+from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, Status
 from waggle.taskfile.line import LineError, has_checkbox, parse_line
 from waggle.utils.text import format_count
 
 _STATUSES: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
 
 
-def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> TaskList:
+def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> ParsedTaskList:
     """Return the tasks of a list. In a file with checkboxes, plain bullets are notes.
 
     There are two exceptions. Ticking off one item of a list whose bullets are `known_titles`, from
     an earlier import, must not turn the others into notes. And if all checkboxes are nested, they
     are the sub-tasks of a plain list.
     """
-    result = TaskList(format="markdown", tasks=[])
+    result = ParsedTaskList(format="markdown", tasks=[])
     entries = [(entry, _read_entry(document, entry)) for entry in document.entries]
     checkboxes = [entry for entry in document.entries if has_checkbox(entry.item.text)]
     has_checkboxes = bool(checkboxes)

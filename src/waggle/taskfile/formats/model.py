@@ -55,7 +55,7 @@ class Omission(Struct, frozen=True):
     reason: str
 
 
-class TaskList(Struct, kw_only=True):
+class ParsedTaskList(Struct, kw_only=True):
     """The tasks of one file, in the author's order."""
 
     format: Format

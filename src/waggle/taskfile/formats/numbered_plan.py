@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from waggle.taskfile.formats import checklist
 from waggle.taskfile.formats.checklist import ListItem
-from waggle.taskfile.formats.model import SourceTask, Status, TaskList
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, Status
 from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.headings import format_heading_path, get_section_kind
 
@@ -25,7 +25,7 @@ _KIRO_MARKS: dict[str, Status] = {**checklist.MARKS, "-": "started"}
 
 def read_numbered_plan(
     lines: Sequence[str], items: Sequence[ListItem], path: str
-) -> TaskList | None:
+) -> ParsedTaskList | None:
     """Return the plan's tasks, or None if neither its numbers nor its `path` mark it as a plan."""
     checkboxes = [entry for entry in items if entry.mark is not None]
     chosen, covered = [], 0
@@ -49,7 +49,9 @@ def read_numbered_plan(
     _link_steps(steps, numbers, chosen)
     reason = "its heading marks it as a note"
     skipped = checklist.list_skipped_items(items, {entry.line for entry in chosen}, reason)
-    return TaskList(format="kiro" if is_kiro else "openspec", tasks=tasks, skipped=list(skipped))
+    return ParsedTaskList(
+        format="kiro" if is_kiro else "openspec", tasks=tasks, skipped=list(skipped)
+    )
 
 
 def _read_checkbox(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_records, get_text
-from waggle.taskfile.formats.model import SourceTask, Status, TaskList, join_sections
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, Status, join_sections
 from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 
@@ -13,7 +13,7 @@ _PASSES: dict[str, Status] = {"true": "done", "false": "open"}
 _DEPENDENCY_FIELDS = ("dependsOn", "depends_on", "dependencies", "blockedBy")
 
 
-def read_ralph(document: object) -> TaskList | None:
+def read_ralph(document: object) -> ParsedTaskList | None:
     """Return the stories, or None if this is another format."""
     fields = document if isinstance(document, dict) else {"stories": document}
     stories = next(
@@ -29,7 +29,7 @@ def read_ralph(document: object) -> TaskList | None:
         for task in tasks:
             sequence.add_step(task)
     # Ralph reuses the file and its ids for each feature.
-    return TaskList(format="ralph", tasks=tasks, scope=get_text(fields, "branchName"))
+    return ParsedTaskList(format="ralph", tasks=tasks, scope=get_text(fields, "branchName"))
 
 
 def _is_story_list(value: object) -> bool:

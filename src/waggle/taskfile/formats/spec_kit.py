@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from waggle.taskfile.formats import checklist
 from waggle.taskfile.formats.checklist import ListItem
-from waggle.taskfile.formats.model import SourceTask, Status, TaskList
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, Status
 from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.formats.vocabulary import parse_status
 from waggle.taskfile.headings import format_heading_path
@@ -30,7 +30,7 @@ _STATUS_LINE = re.compile(r"(?im)^\W*status\W+(?:x\W+)?(on hold|won.?t \w+|\w+)"
 
 def read_spec_kit(
     lines: Sequence[str], blocks: Sequence[Block], items: Sequence[ListItem]
-) -> TaskList | None:
+) -> ParsedTaskList | None:
     """Return the plan's tasks, or None if it is not a spec-kit plan."""
     checkboxes = [entry for entry in items if entry.mark is not None]
     numbered = _list_numbered_tasks(checkboxes)
@@ -58,7 +58,7 @@ def read_spec_kit(
     sequence = StepSequence()
     for task, group in steps:
         sequence.add_step(task, group)
-    return TaskList(format="spec-kit", tasks=tasks, skipped=list(skipped))
+    return ParsedTaskList(format="spec-kit", tasks=tasks, skipped=list(skipped))
 
 
 def _list_numbered_tasks(checkboxes: Sequence[ListItem]) -> list[ListItem]:

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from waggle.errors import WaggleError
 from waggle.taskfile.formats.json_values import Record, get_names, get_records, get_text
-from waggle.taskfile.formats.model import Omission, SourceTask, TaskList, join_sections
+from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 from waggle.taskfile.limits import TASKS_MAX, check_limit
 from waggle.utils.text import format_count, format_truncated_list
@@ -14,7 +14,7 @@ from waggle.utils.text import format_count, format_truncated_list
 DEFAULT_TAG = "master"
 
 
-def read_task_master(document: Record, tag: str | None) -> TaskList | None:
+def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None:
     """Return the tasks of `tag`, or of the default tag; None if this is another format."""
     tags = {
         name: value["tasks"]
@@ -35,7 +35,7 @@ def read_task_master(document: Record, tag: str | None) -> TaskList | None:
     records = get_records(tags[tag], "`tasks`")
     subtasks = [get_records(record.get("subtasks"), "`subtasks`") for record in records]
     check_limit(len(records) + sum(map(len, subtasks)), TASKS_MAX, "tasks")
-    result = TaskList(format="task-master", tasks=[], scope=tag)
+    result = ParsedTaskList(format="task-master", tasks=[], scope=tag)
     for record, children in zip(records, subtasks, strict=True):
         parent = _read_task(record)
         siblings = {get_text(child, "id") for child in children}

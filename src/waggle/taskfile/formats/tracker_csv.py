@@ -12,9 +12,9 @@ from msgspec import Struct
 
 from waggle.taskfile.formats.model import (
     Format,
+    ParsedTaskList,
     SourceTask,
     Status,
-    TaskList,
     build_format_error,
     join_sections,
 )
@@ -84,7 +84,7 @@ def find_header(text: str, separators: str = _SEPARATORS) -> Header | None:
     return None
 
 
-def read_tracker_csv(text: str, header: Header) -> TaskList:
+def read_tracker_csv(text: str, header: Header) -> ParsedTaskList:
     """Return the issues in the rows below `header`."""
     check_limit(text.count(header.separator) + text.count("\n"), CSV_CELLS_MAX, "cells")
     rows = list(islice(_iter_rows(text, header), TASKS_MAX + 1))
@@ -112,7 +112,7 @@ def read_tracker_csv(text: str, header: Header) -> TaskList:
     elif columns["id"] and columns["team"]:
         name = "linear"
     absent = {field for field, column in _TASK_FIELDS.items() if not columns[column]}
-    return TaskList(
+    return ParsedTaskList(
         format=name, tasks=tasks, is_export=name != "csv", absent_fields=frozenset(absent)
     )
 

@@ -29,7 +29,7 @@ _PLAIN_COMMAND = re.compile(r"(?ai)(?!.*(?:pass|secret|token|key|auth|://))\w[\w
 """A command without shell syntax, credentials or a program that only its image has."""
 
 
-class Command(Struct, frozen=True, kw_only=True):
+class ApplicationCommand(Struct, frozen=True, kw_only=True):
     """A command that prepares the database or, if it has a port, starts the server."""
 
     directory: str
@@ -39,27 +39,31 @@ class Command(Struct, frozen=True, kw_only=True):
     """False if the framework's test runner prepares a database of its own."""
 
 
-def list_framework_commands(project: Project) -> Iterator[Command]:
+def list_framework_commands(project: Project) -> Iterator[ApplicationCommand]:
     """Yield the commands of the back-end frameworks in `project`, shallowest first."""
     for directory, package in _list_packages(project):
         if "DJANGO_SETTINGS_MODULE" in package.read_text("manage.py"):
             manage = f"{list_interpreters(package)[0]} manage.py"
-            yield Command(directory=directory, text=f"{manage} migrate", is_for_tests=False)
-            yield Command(
+            yield ApplicationCommand(
+                directory=directory, text=f"{manage} migrate", is_for_tests=False
+            )
+            yield ApplicationCommand(
                 directory=directory, text=f"{manage} runserver {{port}} --noreload", port=8000
             )
         if package.find_existing("bin/rails") and package.find_existing("config/database.yml"):
-            yield Command(directory=directory, text="bin/rails db:prepare")
-            yield Command(directory=directory, text="bin/rails server -p {port}", port=3000)
+            yield ApplicationCommand(directory=directory, text="bin/rails db:prepare")
+            yield ApplicationCommand(
+                directory=directory, text="bin/rails server -p {port}", port=3000
+            )
         if package.find_existing("alembic.ini"):
             python = list_interpreters(package)[0]
-            yield Command(directory=directory, text=f"{python} -m alembic upgrade head")
+            yield ApplicationCommand(directory=directory, text=f"{python} -m alembic upgrade head")
         if package.find_existing("prisma/schema.prisma", "prisma/schema"):
             action = "migrate deploy" if package.find_existing("prisma/migrations") else "db push"
-            yield Command(directory=directory, text=f"npx prisma {action}")
+            yield ApplicationCommand(directory=directory, text=f"npx prisma {action}")
 
 
-def list_dev_servers(project: Project) -> Iterator[Command]:
+def list_dev_servers(project: Project) -> Iterator[ApplicationCommand]:
     """Yield the package scripts that start a development server."""
     for directory, package in _list_packages(project):
         scripts = read_scripts(package.read_text("package.json"))
@@ -69,14 +73,14 @@ def list_dev_servers(project: Project) -> Iterator[Command]:
             option = f"{' --' if manager == 'npm' else ''} --port {{port}}"
             run = f"{manager} run {name}"
             text = f"{run}{option}" if server["option"] else f"PORT={{port}} {run}"
-            yield Command(
+            yield ApplicationCommand(
                 directory=directory, text=text, port=_DEV_PORTS.get(server[0].split()[0], 3000)
             )
 
 
 def list_container_servers(
     project: Project, directories: tuple[str, ...], command: str, port: int
-) -> Iterator[Command]:
+) -> Iterator[ApplicationCommand]:
     """Yield a container's `command` as it runs outside the image, if its port can be chosen."""
     packages = {os.path.normpath(name): (name, item) for name, item in _list_packages(project)}
     found = (packages[name] for name in directories if name in packages)
@@ -86,7 +90,7 @@ def list_container_servers(
         text += " --port {port}"
     if port and directories and "{port}" in text and _PLAIN_COMMAND.fullmatch(command):
         text = localize_command(package, text.replace("0.0.0.0", "127.0.0.1"))  # noqa: S104
-        yield Command(directory=directory, text=text, port=port)
+        yield ApplicationCommand(directory=directory, text=text, port=port)
 
 
 def _list_packages(project: Project) -> list[tuple[str, Project]]:

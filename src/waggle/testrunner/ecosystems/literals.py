@@ -31,22 +31,22 @@ VARIED_VALUES_MAX = 12
 """Maximum number of values in one call that are varied."""
 
 
-class Token(NamedTuple):
+class LexicalToken(NamedTuple):
     """A lexical token."""
 
     kind: str
     text: str
 
 
-Tokens = Sequence[Token]
+Tokens = Sequence[LexicalToken]
 
 
-def tokenize_source(text: str, *, single_quoted_strings: bool = False) -> list[Token]:
+def tokenize_source(text: str, *, single_quoted_strings: bool = False) -> list[LexicalToken]:
     """Split source code into tokens, without whitespace and comments."""
     if single_quoted_strings:  # convert to double quotes, as in the other languages
         text = _SINGLE_QUOTED.sub(lambda match: '"' + match[1].replace('"', '\\"') + '"', text)
     return [
-        Token(str(match.lastgroup), match[0])
+        LexicalToken(str(match.lastgroup), match[0])
         for match in _TOKEN.finditer(text)
         if match.lastgroup != "gap"
     ]
@@ -80,7 +80,7 @@ def split_items(tokens: Tokens, start: int) -> list[Tokens]:
 
 def join_tokens(tokens: Tokens) -> str:
     """Return `tokens` as source code."""
-    text, previous = "", Token("sign", "")
+    text, previous = "", LexicalToken("sign", "")
     for token in tokens:
         needs_space = previous.text in {",", ":"} or {previous.kind, token.kind} <= {
             "name",
@@ -98,7 +98,7 @@ def is_literal(tokens: Tokens, names: frozenset[str]) -> bool:
         or token.text in _LITERAL_PUNCTUATION
         or token.text in names
         or (token.kind == "name" and following.text == ":")
-        for token, following in zip(tokens, [*tokens[1:], Token("sign", "")], strict=True)
+        for token, following in zip(tokens, [*tokens[1:], LexicalToken("sign", "")], strict=True)
     ) and not any(token.text.startswith("`") and "${" in token.text for token in tokens)
 
 
@@ -216,7 +216,9 @@ def _vary_arguments(text: str) -> Iterator[str]:
             yield from _vary_collection(tokens, index)
             continue
         for variant in _vary_scalar(token, signed=previous == "-"):
-            yield join_tokens([*tokens[:index], Token(token.kind, variant), *tokens[index + 1 :]])
+            yield join_tokens(
+                [*tokens[:index], LexicalToken(token.kind, variant), *tokens[index + 1 :]]
+            )
 
 
 def _vary_collection(tokens: Tokens, start: int) -> Iterator[str]:
@@ -228,7 +230,7 @@ def _vary_collection(tokens: Tokens, start: int) -> Iterator[str]:
             yield join_tokens(tokens[: start + 1]) + middle + join_tokens(tokens[end:])
 
 
-def _vary_scalar(token: Token, *, signed: bool) -> Iterator[str]:
+def _vary_scalar(token: LexicalToken, *, signed: bool) -> Iterator[str]:
     if token.text in {"true", "false"}:
         yield "false" if token.text == "true" else "true"
     elif integer := _INTEGER.fullmatch(token.text):

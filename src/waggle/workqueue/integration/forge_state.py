@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.state.forge import IssueLink, StoredPull
+from waggle.state.forge import StoredPull, TaskIssueLink
 from waggle.state.forge_entries import FEEDBACK_PER_REVISION_MAX, ForgeFeedback, ForgeRevision
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count
@@ -28,7 +28,7 @@ REVISION_STARTS_MAX = 8
 class ForgeRecords(Struct, frozen=True, kw_only=True):
     """What trusted devices have recorded about the forge."""
 
-    links: Mapping[str, IssueLink] = {}
+    links: Mapping[str, TaskIssueLink] = {}
     pulls: Sequence[StoredPull] = ()
     feedback: Sequence[ForgeFeedback] = ()
     revision_runs: Mapping[tuple[str, str, int], ForgeRevision] = {}

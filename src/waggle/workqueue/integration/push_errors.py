@@ -7,7 +7,7 @@ import re
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.worktree.commits import list_file_changes, open_common_git
@@ -20,12 +20,12 @@ _NEXT_STEPS = {
 }
 
 
-def is_refused(failure: Trouble) -> bool:
+def is_refused(failure: RemoteProblem) -> bool:
     """Return whether the remote certainly took nothing, and would refuse the same push again."""
     return failure.refusal is not None or failure.kind in {"denied", "readonly", "layout", "full"}
 
 
-def make_unconfirmed_push_error(remote: str, branch: str, failure: Trouble) -> WaggleError:
+def make_unconfirmed_push_error(remote: str, branch: str, failure: RemoteProblem) -> WaggleError:
     """Return the error for a push that got no definite answer."""
     return WaggleError(
         "unreachable",
@@ -35,7 +35,7 @@ def make_unconfirmed_push_error(remote: str, branch: str, failure: Trouble) -> W
 
 
 def advise_on_refused_push(
-    repository: Repository, failure: Trouble, base: str, tip: str, otherwise: str
+    repository: Repository, failure: RemoteProblem, base: str, tip: str, otherwise: str
 ) -> str:
     """Return the next step after the commits `base..tip` were refused.
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.remote import normalize_url
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git, GitFailedError
 from waggle.git.transport import classify_push_failure
 from waggle.utils.files import read_cache_file, write_private_file
@@ -302,7 +302,7 @@ def push_refs(
     refs: Mapping[str, str],
     environ: Mapping[str, str],
     *options: str,
-) -> Trouble | None:
+) -> RemoteProblem | None:
     """Push `refs` (name to commit) to a remote, and return the failure or None on success."""
     specs = [f"{commit}:{name}" for name, commit in refs.items()]
     # git refuses to push single refs to a remote that is configured as a mirror.
@@ -321,7 +321,7 @@ def find_separate_push_url(repository: Repository, remote: str) -> str | None:
 
 
 def _make_push_error(
-    repository: Repository, remote: str, target: Target, tip: str, failure: Trouble
+    repository: Repository, remote: str, target: Target, tip: str, failure: RemoteProblem
 ) -> WaggleError:
     use_pull_request = "`waggle land --as NAME` pushes a branch for a pull request."
     if failure.kind == "rewound" and find_separate_push_url(repository, remote):

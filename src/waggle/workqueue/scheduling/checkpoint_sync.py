@@ -13,7 +13,7 @@ from itertools import takewhile
 import msgspec
 
 from waggle.git.remote import Remote
-from waggle.git.remote_errors import Trouble
+from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import EMPTY_TREE, Git
 from waggle.git.transport import REFS_MAX, Transport, build_noninteractive_env, create_remote_job
 from waggle.space import LocalSpace
@@ -67,7 +67,7 @@ def delete_spent_checkpoint_refs(
     """
     ref_dir = get_checkpoint_ref(space, "")
     listed = transport.list_refs(remote, [ref_dir])
-    if isinstance(listed, Trouble) or not listed:
+    if isinstance(listed, RemoteProblem) or not listed:
         return
     queue = load_queue_state(space, ())
     # The queue does not show an untrusted device's attempts, which others may want to continue.

@@ -11,7 +11,7 @@ import msgspec
 
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
-from waggle.ranking.ballot import Ballot, Standing
+from waggle.ranking.ballot import Ballot, BallotCandidate
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
@@ -48,7 +48,7 @@ def _read_ballot(
         db, task, trusted, space.replica, with_track_records=with_track_records
     )
 
-    def correct_base(candidate: Standing) -> Standing:
+    def correct_base(candidate: BallotCandidate) -> BallotCandidate:
         if candidate.base in {base, None}:
             return candidate
         is_base_trusted = (
@@ -72,7 +72,9 @@ def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Ou
     return _rank_candidates(space, task, rule, with_track_records=True)
 
 
-def find_leader(space: LocalSpace, task: str) -> tuple[Standing | None, list[Standing]]:
+def find_leader(
+    space: LocalSpace, task: str
+) -> tuple[BallotCandidate | None, list[BallotCandidate]]:
     """Return the winner of `rank_candidates`, and the ranked candidates in no particular order.
 
     Track records are computed only if they can change the winner, so do not show the voter groups.
@@ -120,7 +122,7 @@ def _rank_candidates(
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
 
 
-def require_candidate_files(space: LocalSpace, *candidates: Standing | None) -> None:
+def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | None) -> None:
     """Raise `not_found` if the files of one of `candidates` exist only on another device."""
     for candidate in candidates:
         if (

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from waggle.agents.events import Event, EventName
 from waggle.agents.races.resume import format_answers
 from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
-from waggle.agents.reviews.reviewer import Review, choose_reviewer, review_candidate
+from waggle.agents.reviews.reviewer import ReviewerVote, choose_reviewer, review_candidate
 from waggle.agents.runs import prompts
 from waggle.agents.runs.attempt import build_agent_identity
 from waggle.agents.runs.publish import WorkerReport, publish_commit
@@ -197,7 +197,7 @@ class Delivery:
             return None
         return choose_reviewer(self.plan.agent, policy.pool)
 
-    async def _request_review(self, gate_result: GateResult, commit: str) -> Review | None:
+    async def _request_review(self, gate_result: GateResult, commit: str) -> ReviewerVote | None:
         """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
         reviewer = self._select_reviewer(gate_result.verdict)
         if reviewer is None:
@@ -225,7 +225,7 @@ class Delivery:
             self._emit("warning", message=f"{error.message}; keeping the verdict of the tests")
             return None
 
-    def _apply_vote(self, gate_result: GateResult, vote: Review) -> GateResult:
+    def _apply_vote(self, gate_result: GateResult, vote: ReviewerVote) -> GateResult:
         if vote.rejects:
             reason = f"the reviewer {vote.by.name} rejected it: {vote.reason}"
             return to_rejected_result(self.space, gate_result, reason)

@@ -20,14 +20,14 @@ from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.runs import prompts
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions
-from waggle.agents.runs.run_context import BrokerPool, RaceContext, RaceOptions
+from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.sessions import EarlierWork
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.ranking import ballot, outcome
-from waggle.ranking.ballot import Standing
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.verdicts import format_verdict
 from waggle.sandbox.process import remove_pid_file
@@ -91,7 +91,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     logins: LoginManager
     open_brokers: Callable[[str], ClosableBrokers]
     merge_cache: MergeCache
-    options: RaceOptions
+    options: RunOptions
     delivery: DeliveryContext
     listen: Callable[[Event], None]
     bases: list[str] = field(default_factory=list)
@@ -156,7 +156,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         brokers = self.open_brokers(task.id)
         limit = REBASE_TIMEOUT_S if plan.rebases else self.options.timeout_s
         directory = os.path.join(self.options.directory, task.id[:TASK_DIR_CHARS])
-        options = RaceOptions(
+        options = RunOptions(
             directory=directory,
             jobs=1,
             checkpoint_s=self.options.checkpoint_s,
@@ -180,7 +180,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             task,
             run,
             options,
-            RaceContext(test_env=test_env, brokers=brokers, logins=self.logins),
+            RunContext(test_env=test_env, brokers=brokers, logins=self.logins),
             self._build_listener(plan, delivery),
             prompt,
             publish=publish,
@@ -372,7 +372,7 @@ def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
     return ForgeRevision(task=plan.task, slot=slot, candidate=plan.revises, feedback=keys)
 
 
-def _may_be_chosen(candidate: Standing) -> bool:
+def _may_be_chosen(candidate: BallotCandidate) -> bool:
     verdict = candidate.verdict
     if verdict is None or candidate.rejected is not None:
         return False

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from waggle.agents.events import Event
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.client_sandbox import create_login_manager
-from waggle.agents.runs.run_context import RaceOptions
+from waggle.agents.runs.run_context import RunOptions
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache
 from waggle.sandbox.base import Sandbox
@@ -189,7 +189,7 @@ class WorkerFactory:
             logins=self.logins,
             open_brokers=self._open_brokers,
             merge_cache=MergeCache(self._repository),
-            options=RaceOptions(
+            options=RunOptions(
                 directory=arguments.directory,
                 jobs=jobs,
                 timeout_s=config.agent_timeout_s,

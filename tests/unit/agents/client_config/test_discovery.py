@@ -7,9 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from waggle.agents.client_config.discovery import ClientConfig, Project, discover_client_config
+from waggle.agents.client_config.discovery import (
+    ClientConfig,
+    ProjectSettings,
+    discover_client_config,
+)
 from waggle.agents.client_config.homes import redirect_config_dir_env_vars
-from waggle.agents.client_config.installer import COPIED_BYTES_MAX, Installer
+from waggle.agents.client_config.installer import COPIED_BYTES_MAX, HomeInstaller
 
 
 def write_files(root: Path, files: dict[str, object]) -> None:
@@ -19,7 +23,7 @@ def write_files(root: Path, files: dict[str, object]) -> None:
 
 
 def discover(
-    home: Path, client: str, *argv: str, project: Project | None = None, **environ: str
+    home: Path, client: str, *argv: str, project: ProjectSettings | None = None, **environ: str
 ) -> ClientConfig:
     return discover_client_config(client, argv, str(home), environ, project)
 
@@ -28,7 +32,7 @@ def install(home: Path, client: str, **environ: str) -> Path:
     run = home / "run"
     run.mkdir(exist_ok=True)
     config = discover_client_config(client, (), str(home), environ, None)
-    Installer(str(home), str(run), str(run)).install_config(config)
+    HomeInstaller(str(home), str(run), str(run)).install_config(config)
     return run
 
 
@@ -157,7 +161,7 @@ def test_tracked_settings_cannot_claim_secrets(tmp_path: Path) -> None:
     }
     write_files(tmp_path / "app", files)
     write_files(tmp_path, {"diary.md": "", ".claude/mine.md": ""})
-    project = Project(root=str(tmp_path / "app"), tracked=list(files))
+    project = ProjectSettings(root=str(tmp_path / "app"), tracked=list(files))
     config = discover(tmp_path, "claude", project=project)
     assert (config.variables, config.helpers) == (set(), {})
     assert "BASH_ENV" not in config.environ

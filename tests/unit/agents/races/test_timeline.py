@@ -20,7 +20,7 @@ from waggle.agents.races.event_log import (
     read_events,
     wrap_with_event_log,
 )
-from waggle.agents.races.timeline import Lane, build_timeline, estimate_schedule
+from waggle.agents.races.timeline import AgentTimeline, build_timeline, estimate_schedule
 from waggle.space import LocalSpace
 
 TASK = "7" * 64
@@ -51,7 +51,7 @@ RACE = [
 ]
 
 
-def list_phases(lane: Lane) -> list[tuple[str, int, int | None]]:
+def list_phases(lane: AgentTimeline) -> list[tuple[str, int, int | None]]:
     """Return a lane's phases, with their times in seconds."""
     return [
         (item.phase, item.begin_ms // 1000, None if item.end_ms is None else item.end_ms // 1000)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from waggle.commands.landing.output import BranchShape
-from waggle.commands.worker.work import Worked, _get_exit_status
+from waggle.commands.worker.work import QueueRunResult, _get_exit_status
 from waggle.errors import EXIT_FAILED, EXIT_PARTIAL
 
 
@@ -13,5 +13,5 @@ def test_unpushed_results_take_precedence_over_a_failed_task() -> None:
         tasks=[], counts={"failed": 1},
     )  # fmt: skip
     for pushed, status in ((True, EXIT_FAILED), (False, EXIT_PARTIAL)):
-        result = Worked(started=1, landed=[], branch=branch, pushed=pushed)
+        result = QueueRunResult(started=1, landed=[], branch=branch, pushed=pushed)
         assert _get_exit_status(result) == status

@@ -9,7 +9,7 @@ import pytest
 from msgspec import structs
 from tests.conftest import World
 
-from waggle.agents.client_config.discovery import Project, discover_client_config
+from waggle.agents.client_config.discovery import ProjectSettings, discover_client_config
 from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
 from waggle.agents.clients import clients
 from waggle.api.methods import build_request
@@ -29,7 +29,7 @@ def write_files(root: Path, files: dict[str, str]) -> None:
 
 
 def find_client_hosts(client: str, root: Path, **environ: str) -> AllowList:
-    project = Project(root=str(root / "project"), tracked=[".claude/settings.json"])
+    project = ProjectSettings(root=str(root / "project"), tracked=[".claude/settings.json"])
     config = discover_client_config(client, [client], str(root / "home"), environ, project)
     is_provider = clients.build_api_key_filter(clients.resolve_agent_spec(client))
     return find_model_hosts(client, config, [client], environ, is_provider)

@@ -31,7 +31,7 @@ _SCRIPT_FILE = re.compile(
 )
 
 
-class Task(Struct, frozen=True):
+class ScriptTask(Struct, frozen=True):
     """A named shell script, and its directory relative to the command that runs it."""
 
     name: str
@@ -39,20 +39,20 @@ class Task(Struct, frozen=True):
     directory: str = ""
 
 
-def expand_tasks(project: Project, command: str) -> list[Task]:
+def expand_tasks(project: Project, command: str) -> list[ScriptTask]:
     """Return the project's tasks that `command` runs, or none if it runs a program directly."""
     if match := ENVIRONMENT_BUILDER.search(command):
         return _expand_environments(project, match[0].startswith("tox"), match[1])
     if re.search(r"\b(?:pre-commit|prek) run\b", command):
         hooks = re.findall(r"\bid: *([\w-]+)", project.read_text(".pre-commit-config.yaml"))
-        return [Task("", hook) for hook in hooks]
+        return [ScriptTask("", hook) for hook in hooks]
     if match := re.match(r"g?make\b(.*)", command):
         return list(_expand_make(project, match[1]))
     if match := _RUNS_MANY.search(command) or _RUNS_ONE.search(command):
         return list(_expand_scripts(project, command, match))
     if (match := _SCRIPT_FILE.match(command)) and (text := project.read_text(match[1])):
         is_shell = match[1].endswith(".sh") or re.match(r"#!.*sh\b", text)
-        return [Task(match[1].rpartition("/")[2], text if is_shell else "")]
+        return [ScriptTask(match[1].rpartition("/")[2], text if is_shell else "")]
     return []
 
 
@@ -65,7 +65,7 @@ def list_declared_tasks(project: Project) -> Iterator[tuple[str, str, str]]:
     yield from (("noxfile.py", name, f"nox -s {name}") for name in _read_nox(project))
 
 
-def _expand_scripts(project: Project, command: str, match: re.Match[str]) -> Iterator[Task]:
+def _expand_scripts(project: Project, command: str, match: re.Match[str]) -> Iterator[ScriptTask]:
     arguments, _, forwarded = match[1].partition(" -- ")
     directories = _DIRECTORY.findall(arguments)[:1] or [""]
     if WORKSPACES.search(command) and (members := list_workspace_members(project)):
@@ -82,7 +82,7 @@ def _expand_scripts(project: Project, command: str, match: re.Match[str]) -> Ite
             if any(fnmatchcase(name, word) for word in words):
                 before, after = (declared.get(f"{hook}{name}") for hook in ("pre", "post"))
                 parts = filter(None, (before, f"{script} {forwarded}", after))
-                yield Task(name, " && ".join(parts), directory)
+                yield ScriptTask(name, " && ".join(parts), directory)
 
 
 def _is_selected(project: Project, member: str, filters: list[str]) -> bool:
@@ -91,7 +91,7 @@ def _is_selected(project: Project, member: str, filters: list[str]) -> bool:
     return any(fnmatchcase(item, f"*{word}") for item in (member, name) for word in wanted)
 
 
-def _expand_make(project: Project, arguments: str) -> Iterator[Task]:
+def _expand_make(project: Project, arguments: str) -> Iterator[ScriptTask]:
     directory = "".join(_DIRECTORY.findall(arguments)[:1])
     project = project.enter(directory)
     text = project.read_text(project.find_existing(*scripts.MAKEFILES) or "").replace("\\\n", " ")
@@ -100,17 +100,17 @@ def _expand_make(project: Project, arguments: str) -> Iterator[Task]:
     for target in targets or [name for name in rules if not name.startswith(".")][:1]:
         prerequisites, recipe = rules[target]
         lines = [*(f"make {name}" for name in prerequisites if name in rules), *recipe]
-        yield Task(target, " && ".join(f"({line})" for line in lines), directory)
+        yield ScriptTask(target, " && ".join(f"({line})" for line in lines), directory)
 
 
-def _expand_environments(project: Project, is_tox: bool, arguments: str) -> list[Task]:  # noqa: FBT001
+def _expand_environments(project: Project, is_tox: bool, arguments: str) -> list[ScriptTask]:  # noqa: FBT001
     declared = _read_tox(project) if is_tox else _read_nox(project)
     selected = ",".join(re.findall(r"(?<!\S)(?:-[es]|--sessions?)[= ]?([\w,.-]+)", arguments))
     if is_tox and not selected:
         listed = re.search(r"(?ms)^env_?list\s*=(.*?)(?:^\S|\Z)", project.read_text("tox.ini"))
         selected = ",".join(["py", *re.findall(r"[\w-]+", listed[1] if listed else "")])
     names = selected.split(",") if selected else declared
-    return [Task(name, declared.get(name) or declared.get("", "")) for name in names]
+    return [ScriptTask(name, declared.get(name) or declared.get("", "")) for name in names]
 
 
 def _read_tox(project: Project) -> dict[str, str]:

@@ -20,7 +20,7 @@ from waggle.testrunner.ecosystems.python import PYTHON
 from waggle.utils.globs import compile_globs
 
 
-class Tool(Struct, frozen=True):
+class CheckTool(Struct, frozen=True):
     """A program that a test command may run, and where its settings are."""
 
     program: str
@@ -37,28 +37,28 @@ class Tool(Struct, frozen=True):
     """Names of files that it only reads in a directory that the command runs in or names."""
 
 
-def _make_python_tool(name: str, *files: str) -> Tool:
+def _make_python_tool(name: str, *files: str) -> CheckTool:
     section = rf"(?:tool:)?{name}\b.*"
     keys = {"pyproject.toml": rf"tool\.{name}\b.*", "setup.cfg": section, "tox.ini": section}
-    return Tool(name, files, keys)
+    return CheckTool(name, files, keys)
 
 
-def _make_node_tool(name: str, *files: str, key: str = "") -> Tool:
+def _make_node_tool(name: str, *files: str, key: str = "") -> CheckTool:
     usual = (f".{name}rc*", f"{name}.config.*", f"{name}.conf.*", f".{name}ignore")
-    return Tool(name, (*usual, *files), {"package.json": rf"{key or name}(?:\..*)?"})
+    return CheckTool(name, (*usual, *files), {"package.json": rf"{key or name}(?:\..*)?"})
 
 
 _PYTEST_FILES = ("pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml")
 _PYTHON_PROGRAMS = r"python[\d.]*|py\.?test|tox|nox|nose(?:2|tests)|coverage|hatch|trial"
 _TRANSPILED = "jest|vitest|mocha|ava|jasmine|karma|tap"
 _RUNNERS = (
-    Tool(
+    CheckTool(
         _PYTHON_PROGRAMS,
         ("sitecustomize*", "usercustomize*", "sitecustomize/**", "usercustomize/**", "*.pth",
          "*.dist-info/**", "*.egg-info/entry_points.txt", "*.py[co]"),
         shadows=PYTHON.configures_or_replaces_runner,
     ),
-    Tool(
+    CheckTool(
         r"py\.?test|hatch test",
         ("conftest.py", *_PYTEST_FILES),
         {
@@ -68,23 +68,29 @@ _RUNNERS = (
         },
         local=(*_PYTEST_FILES, "pyproject.toml", "setup.cfg", "tox.ini"),
     ),
-    Tool("nose2|nosetests", ("unittest.cfg", "nose2.cfg", ".noserc"), {"setup.cfg": "nosetests.*"}),
-    Tool("hatch", ("hatch.toml",), {"pyproject.toml": r"tool\.hatch\.envs\b.*"}),
-    Tool("pdm", keys={"pyproject.toml": r"tool\.pdm\.scripts\b.*"}),
-    Tool("poe|task", keys={"pyproject.toml": r"tool\.(?:poe|taskipy)\b.*"}),
-    Tool("npm|npx|pnpm|yarn", (".npmrc", ".yarnrc*", ".pnpmfile.cjs", "node_modules/**")),
-    Tool("node", ("node.config.json", "node_modules/**")),
+    CheckTool(
+        "nose2|nosetests", ("unittest.cfg", "nose2.cfg", ".noserc"), {"setup.cfg": "nosetests.*"}
+    ),
+    CheckTool("hatch", ("hatch.toml",), {"pyproject.toml": r"tool\.hatch\.envs\b.*"}),
+    CheckTool("pdm", keys={"pyproject.toml": r"tool\.pdm\.scripts\b.*"}),
+    CheckTool("poe|task", keys={"pyproject.toml": r"tool\.(?:poe|taskipy)\b.*"}),
+    CheckTool("npm|npx|pnpm|yarn", (".npmrc", ".yarnrc*", ".pnpmfile.cjs", "node_modules/**")),
+    CheckTool("node", ("node.config.json", "node_modules/**")),
     _make_node_tool("jest", "jest.json", "jest.setup.*", "jest-preset.*", "setupTests.*"),
-    Tool("react-scripts", ("setupTests.*",), {"package.json": r"jest(?:\..*)?"}),
+    CheckTool("react-scripts", ("setupTests.*",), {"package.json": r"jest(?:\..*)?"}),
     _make_node_tool("vitest", "vitest.*", "vite.config.*"),
     _make_node_tool("mocha", "mocha.opts"),
     _make_node_tool("jasmine", "jasmine.json", "support/jasmine.*"),
     *map(_make_node_tool, ("ava", "tap", "karma", "playwright", "cypress")),
-    Tool(_TRANSPILED, (".babelrc*", "babel.config.*", ".swcrc"), {"package.json": r"babel\..*"}),
-    Tool("turbo|nx|lerna", ("turbo.json", "nx.json", "project.json")),
-    Tool("bun", ("bunfig.toml",)),
-    Tool("deno", keys=dict.fromkeys(("deno.json", "deno.jsonc"), r"(?:test|tasks|exclude)\b.*")),
-    Tool(
+    CheckTool(
+        _TRANSPILED, (".babelrc*", "babel.config.*", ".swcrc"), {"package.json": r"babel\..*"}
+    ),
+    CheckTool("turbo|nx|lerna", ("turbo.json", "nx.json", "project.json")),
+    CheckTool("bun", ("bunfig.toml",)),
+    CheckTool(
+        "deno", keys=dict.fromkeys(("deno.json", "deno.jsonc"), r"(?:test|tasks|exclude)\b.*")
+    ),
+    CheckTool(
         "cargo",
         (".cargo/config", ".cargo/config.toml", ".config/nextest.toml"),
         {
@@ -93,19 +99,19 @@ _RUNNERS = (
             r"|profile\.(?:test|dev)\b.*\.(?:debug-assertions|overflow-checks|panic)"
         },
     ),
-    Tool(
+    CheckTool(
         "go|gotestsum|ginkgo",
         tuple(glob.removeprefix("**/") for glob in GO.driver_globs),
         code=("*_test.go", r"(?ms)^func\s+TestMain\s*\((?:[^\n]*\}[ \t]*$|.*?^\}|.*)"),
         shadows=GO.configures_or_replaces_runner,
     ),
-    Tool(
+    CheckTool(
         "mvnw?|gradlew?",
         ("junit-platform.properties", "testng.xml", "META-INF/services/org.junit.*",
          "META-INF/services/org.testng.*", "org/junit/**", "org/hamcrest/**", "org/assertj/**",
          "org/testng/**", "junit/framework/**"),
     ),
-    Tool(
+    CheckTool(
         "mvnw?",
         (".mvn/maven.config", ".mvn/jvm.config", ".mvn/extensions.xml"),
         {
@@ -116,29 +122,29 @@ _RUNNERS = (
             r"|build\..*plugin\[maven-compiler-plugin\].*\.(?:skip|test(?:Ex|In)cludes|phase).*)"
         },
     ),
-    Tool("gradlew?", ("*.gradle", "*.gradle.kts", "gradle.properties", "buildSrc/**")),
-    Tool("rspec", (".rspec", ".rspec-local", "spec_helper.rb", "rails_helper.rb", "lib/rspec.rb",
-                   "lib/rspec/**")),
-    Tool("rake|ruby|rails", ("test_helper.rb", "lib/minitest.rb", "lib/minitest/**")),
-    Tool("phpunit|pest", ("phpunit*.xml*", "tests/bootstrap.php", "tests/Pest.php")),
-    Tool("composer", keys={"composer.json": r"scripts\..*"}),
-    Tool("ctest", ("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
+    CheckTool("gradlew?", ("*.gradle", "*.gradle.kts", "gradle.properties", "buildSrc/**")),
+    CheckTool("rspec", (".rspec", ".rspec-local", "spec_helper.rb", "rails_helper.rb",
+                        "lib/rspec.rb", "lib/rspec/**")),
+    CheckTool("rake|ruby|rails", ("test_helper.rb", "lib/minitest.rb", "lib/minitest/**")),
+    CheckTool("phpunit|pest", ("phpunit*.xml*", "tests/bootstrap.php", "tests/Pest.php")),
+    CheckTool("composer", keys={"composer.json": r"scripts\..*"}),
+    CheckTool("ctest", ("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
          code=("CMakeLists.txt",
                r"(?i)\b(?:\w*_tests?|set_tests_properties|enable_testing)\s*\([^)]*")),
-    Tool("dotnet", ("*.runsettings", "xunit.runner.json")),
-    Tool("mix", ("test_helper.exs",)),
-    Tool("prove", (".proverc",)),
-    Tool("bats", ("setup_suite.bash",)),
+    CheckTool("dotnet", ("*.runsettings", "xunit.runner.json")),
+    CheckTool("mix", ("test_helper.exs",)),
+    CheckTool("prove", (".proverc",)),
+    CheckTool("bats", ("setup_suite.bash",)),
 )  # fmt: skip
 _AUXILIARY = (
     # These cannot affect a test run unless the test command runs them.
-    Tool(
+    CheckTool(
         "tox",
         ("tox.ini", "tox.toml"),
         {"pyproject.toml": r"tool\.tox\b.*", "setup.cfg": r"(?:tox:|testenv).*"},
     ),
-    Tool("nox", ("noxfile.py",)),
-    Tool(
+    CheckTool("nox", ("noxfile.py",)),
+    CheckTool(
         "coverage|cov",
         (".coveragerc",),
         {
@@ -156,27 +162,27 @@ _AUXILIARY = (
     _make_python_tool("codespell", ".codespellrc"),
     _make_python_tool("bumpversion", ".bumpversion.*"),
     *map(_make_python_tool, ("black", "pycodestyle", "pydocstyle", "bandit", "towncrier", "ty")),
-    Tool("pre-commit", (".pre-commit-*.yaml",)),
-    Tool("mkdocs", ("mkdocs.yml", "mkdocs.yaml")),
-    Tool("sphinx", ("docs/conf.py", "doc/conf.py", "docs/make.bat")),
+    CheckTool("pre-commit", (".pre-commit-*.yaml",)),
+    CheckTool("mkdocs", ("mkdocs.yml", "mkdocs.yaml")),
+    CheckTool("sphinx", ("docs/conf.py", "doc/conf.py", "docs/make.bat")),
     _make_node_tool("eslint", key="eslintConfig"),
     _make_node_tool("biome", "biome.json*"),
     _make_node_tool("typedoc", "typedoc.json"),
     *map(
         _make_node_tool, ("prettier", "stylelint", "commitlint", "lint-staged", "xo", "nyc", "c8")
     ),
-    Tool("markdownlint", (".markdownlint*",)),
-    Tool("yamllint", (".yamllint*",)),
-    Tool("shellcheck", (".shellcheckrc",)),
-    Tool("golangci-lint", (".golangci.*",)),
-    Tool("goreleaser", (".goreleaser.*",)),
-    Tool("clippy", ("clippy.toml", ".clippy.toml"), {"Cargo.toml": r".*\blints\.clippy\b.*"}),
-    Tool("rustfmt|cargo fmt", ("rustfmt.toml", ".rustfmt.toml")),
-    Tool("cargo.deny", ("deny.toml",)),
-    Tool("rubocop", (".rubocop*",)),
-    Tool("phpstan|psalm", ("phpstan.*", "psalm.xml*")),
-    Tool("phpcs|php-cs-fixer", ("phpcs.xml*", ".php-cs-*")),
-    Tool("clang-(?:format|tidy)", (".clang-format", ".clang-tidy")),
+    CheckTool("markdownlint", (".markdownlint*",)),
+    CheckTool("yamllint", (".yamllint*",)),
+    CheckTool("shellcheck", (".shellcheckrc",)),
+    CheckTool("golangci-lint", (".golangci.*",)),
+    CheckTool("goreleaser", (".goreleaser.*",)),
+    CheckTool("clippy", ("clippy.toml", ".clippy.toml"), {"Cargo.toml": r".*\blints\.clippy\b.*"}),
+    CheckTool("rustfmt|cargo fmt", ("rustfmt.toml", ".rustfmt.toml")),
+    CheckTool("cargo.deny", ("deny.toml",)),
+    CheckTool("rubocop", (".rubocop*",)),
+    CheckTool("phpstan|psalm", ("phpstan.*", "psalm.xml*")),
+    CheckTool("phpcs|php-cs-fixer", ("phpcs.xml*", ".php-cs-*")),
+    CheckTool("clang-(?:format|tidy)", (".clang-format", ".clang-tidy")),
 )
 _NEVER_READ = compile_globs((
     # Settings of hosts, editors and git, which no test runner reads.
@@ -212,7 +218,7 @@ class ToolSettings:
     """
 
     def __init__(self, script: str, directories: Collection[str]) -> None:
-        def is_used(tool: Tool) -> bool:
+        def is_used(tool: CheckTool) -> bool:
             return bool(re.search(rf"(?i)\b(?:{tool.program})\b", script))
 
         self._directories = directories
@@ -256,7 +262,7 @@ class ToolSettings:
             for key in keys
         )
 
-    def _list_tools_reading(self, path: str) -> list[Tool]:
+    def _list_tools_reading(self, path: str) -> list[CheckTool]:
         directory, name = posixpath.split(path)
         is_in_reach = directory in self._directories
         return [tool for tool in self._used if is_in_reach or name not in tool.local]
@@ -290,7 +296,7 @@ def changes_only_dependencies(path: str, read: Callable[[], tuple[bytes, bytes]]
     return False
 
 
-def _join_key_patterns(tools: Iterable[Tool], path: str) -> str:
+def _join_key_patterns(tools: Iterable[CheckTool], path: str) -> str:
     name = posixpath.basename(path)
     return "|".join(f"(?:{tool.keys[name]})" for tool in tools if name in tool.keys)
 
