@@ -6,14 +6,15 @@ BIN := .venv/bin
 NODE := tests/integration/testrunner/runners/node
 DESCRIPTIONS := tests/support/forge/descriptions
 LINTERS := tests/support/fleet/linters
-# Tests spend much of their time waiting for processes, so run two for each core.
-WORKERS ?= $(shell $(PYTHON) -c 'import os; print(2 * (os.cpu_count() or 1))')
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist worksteal
+CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
+# Each worker collects every test, so more than this costs more than the waiting that it fills.
+WORKERS ?= $(shell expr $(CORES) + $(CORES) / 2)
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
 
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install demo test test-all lower-bounds lint format generate soak lock clean
+.PHONY: help install install-npm bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
 .DEFAULT_GOAL := help
 
 help: ## Show this list
@@ -25,11 +26,14 @@ install: .venv/installed ## Install waggle and the development tools into .venv
 demo: .venv/installed ## Race repair agents on real bugs; needs no account
 	@$(BIN)/waggle demo
 
-test: .venv/installed ## Run the unit and property tests
+test: bytecode ## Run the unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
-test-all: test $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/installed $(LINTERS)/node_modules/installed ## Also run the tests that need sandboxes, servers, a browser or other toolchains
-	$(PYTEST) -m "slow or integration or e2e"
+test-slow: bytecode install-npm ## Run the tests that need sandboxes, servers, a browser or other toolchains
+	$(PYTEST) -m "slow or integration or e2e" tests/e2e tests/integration \
+		$$(grep -rl --include='*.py' mark.slow tests/unit tests/property)
+
+test-all: test test-slow ## Run both
 
 lower-bounds: .venv/installed ## Try the oldest allowed version of every dependency
 	$(BIN)/python -m tools.lower_bounds
@@ -47,9 +51,8 @@ format: .venv/installed ## Sort imports and format the code
 generate: .venv/installed ## Regenerate registries, stubs, reference pages and the compatibility records
 	$(BIN)/python -m tools.generate
 
-soak: .venv/installed ## Run the randomized tests with thousands of examples
-	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST) tests/unit tests/property tests/e2e/repair \
-		tests/integration/sync tests/integration/fleet tests/integration/crash
+soak: bytecode install-npm ## Run the tests with thousands of examples and every crash point
+	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST)
 
 lock: .venv/installed ## Resolve the dependencies again into requirements.lock
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
@@ -66,6 +69,12 @@ clean: ## Remove everything that was installed or built
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 	@touch $@
+
+# A process in a sandbox cannot write bytecode, and would compile its modules at every start.
+bytecode: .venv/installed
+	@$(BIN)/python -m compileall -q -x node_modules src tests/support tools
+
+install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/installed $(LINTERS)/node_modules/installed
 
 # The JavaScript test runners that the integration tests start, GitHub's API description, and a linter.
 %/node_modules/installed: %/package-lock.json

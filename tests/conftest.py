@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import random
@@ -66,23 +67,38 @@ settings.load_profile(os.environ.get("WAGGLE_TESTS", "waggle"))
 
 
 @pytest.fixture(autouse=True)
-def close_deferred_connections() -> Iterator[None]:
-    """Close the connections that commands leave open for process exit."""
+def clean_up_test(
+    request: pytest.FixtureRequest, tmp_path: Path, temporary_home: Path
+) -> Iterator[None]:
+    """Close the connections that commands leave open for process exit, and free the test's files.
+
+    A failed test keeps its files. The directories stay, so that no later test gets the same path.
+    """
+    failures_before = request.session.testsfailed
     yield
     while open_connections:
         open_connections.pop().close()
+    if request.session.testsfailed == failures_before:
+        for directory in (tmp_path, temporary_home):
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir(exist_ok=True)
+
+
+@pytest.fixture
+def temporary_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the directory that replaces the user's home during a test."""
+    return tmp_path_factory.mktemp("home")
 
 
 @pytest.fixture(autouse=True)
 def isolate_git_environment(
-    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, temporary_home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Hide the machine's and the user's configuration from git."""
     for name in [name for name in os.environ if name.startswith(("GIT_", "SSH_", "GPG_"))]:
         monkeypatch.delenv(name)
-    home = tmp_path_factory.mktemp("home")
-    monkeypatch.setenv("HOME", str(home))
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(home / ".config"))
+    monkeypatch.setenv("HOME", str(temporary_home))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(temporary_home / ".config"))
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
@@ -335,6 +351,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         item.add_marker(item.path.relative_to(Path(__file__).parent).parts[0])
     items.sort(key=lambda item: item.get_closest_marker("long") is None)
+
+
+def pytest_collection_finish() -> None:
+    """Exempt the modules and the collected tests from garbage collection, which would scan them."""
+    gc.freeze()
 
 
 TALLY = "tally: "

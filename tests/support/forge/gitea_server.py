@@ -77,6 +77,19 @@ TYPE = channel
 [log]
 LEVEL = Warn
 """
+HOOK = """\
+#!/bin/sh
+refs=$(cat)
+passed=$0.passed.$GITEA_PUSHER_NAME
+if echo "$refs" | grep -qv ' refs/waggle'; then passed=/dev/null
+elif [ -e "$passed" ]; then exit 0
+fi
+echo "$refs" | GOGC=off "$0.d/gitea" && : > "$passed"
+"""
+"""Runs Gitea's hook for every push of a branch or tag, but only for a user's first push of logs.
+
+Each call starts Gitea again, and for other refs it only checks that the user may write.
+"""
 
 
 class GiteaServer:
@@ -105,9 +118,10 @@ class GiteaServer:
     def create_repository(self, name: str) -> None:
         """Create a repository of the owner's that has one commit."""
         self.call(OWNER, "POST", "/user/repos", {"name": name, "auto_init": True})
-        # Every hook starts Gitea again, and this one only guards refs/pull.
-        repositories = self._directory / "data" / "gitea-repositories"
-        (repositories / OWNER / f"{name}.git" / "hooks" / "update").unlink(missing_ok=True)
+        hooks = self._directory / "data" / "gitea-repositories" / OWNER / f"{name}.git" / "hooks"
+        (hooks / "update").unlink(missing_ok=True)  # it only guards refs/pull
+        for hook in ("pre-receive", "post-receive"):
+            (hooks / hook).write_text(HOOK)
 
     def _create_bot_token(self, kind: str) -> str:
         body = {"name": kind, "scopes": BOT_SCOPES[kind]}
