@@ -26,7 +26,6 @@ ports          forwards selected ports into a sandbox without network access
 fallback       runs programs in copies if no sandbox is available
 run_copies     gives such a run its copies of ignored files and environments
 cloning        copies files, as clones where the file system has them
-file_copier    copies single files, also as a program that takes a batch
 file_trees     lists and searches directory trees
 relocation     makes the paths and symlinks in a copy lead to the copy
 spare_copies   passes a large copy on from one test run to the next

@@ -1,34 +1,26 @@
 """Copying files and directories, as copy-on-write clones where the file system has them.
 
-APFS clones a whole directory in one call. Btrfs, XFS and ZFS clone one file at a time, so
-many files are divided among processes. Threads would be slower than a single one, because they hand
-over the interpreter's lock at every system call. Hard links are never used, because writing to one
-would change the original.
+APFS clones a whole directory in one call. Btrfs, XFS and ZFS clone one file at a time. Hard links
+are never used, because writing to one would change the original.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
-import functools
+import errno
 import os
 import stat
-import subprocess
 import sys
-import tempfile
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator
 
 from waggle.errors import WaggleError
-from waggle.sandbox import file_copier
-from waggle.sandbox.file_copier import FileCopier, copy_metadata
 from waggle.sandbox.file_trees import Listing, list_tree
 
-BATCH_FILES_MIN = 1000
-"""A separate process is started to copy at least this many files."""
-COPY_PROCESSES_MAX = 8
-"""The number of processes that copy files concurrently, if there are as many cores."""
 _CLONE_NOFOLLOW = 1
+_FICLONE = 0x40049409
+_CHUNK_BYTES = 1024 * 1024
+_OUT_OF_SPACE = (errno.ENOSPC, errno.EDQUOT)
 
 
 def copy_path(source: str, target: str, listing: Listing | None = None) -> None:
@@ -58,10 +50,10 @@ def translate_copy_errors(source: str, target: str) -> Iterator[None]:
 
 def copy_entries(source: str, target: str, listing: Listing) -> None:
     """Copy the entries in `listing`, of which only directories may exist below `target`."""
-    files, directories = [], []
+    copier, directories = FileCopier(), []
     for entry, status in listing.items():
         if stat.S_ISREG(status.st_mode):
-            files.append(entry)
+            copier.copy_file(source + entry, target + entry)
         elif stat.S_ISDIR(status.st_mode):
             with contextlib.suppress(FileExistsError):  # its contents are still to be copied
                 os.mkdir(target + entry, 0o700)
@@ -69,53 +61,59 @@ def copy_entries(source: str, target: str, listing: Listing) -> None:
         elif stat.S_ISLNK(status.st_mode):
             _copy_symlink(source + entry, target + entry)
         # Sockets, pipes and devices have no content, and belong to the programs that made them.
-    copier = FileCopier()
-    for entry in _copy_in_processes(source, target, files):
-        copier.copy_file(source + entry, target + entry)
     for path, status in reversed(directories):  # only now, because one may be read-only
-        copy_metadata(path, status)
+        _copy_metadata(path, status)
 
 
-def _copy_in_processes(source: str, target: str, files: Sequence[str]) -> Sequence[str]:
-    """Let other processes copy `files` if there are enough, and return those that are left.
+class FileCopier:
+    """Copies regular files, and stops asking for clones from a device that has refused one."""
 
-    The files of a process that failed are left. Copying them here succeeds or names the error.
-    """
-    count = min(len(files) // BATCH_FILES_MIN, os.cpu_count() or 1, COPY_PROCESSES_MAX)
-    if not count:
-        return files
-    batches = [files[len(files) * n // count : len(files) * (n + 1) // count] for n in range(count)]
-    with ThreadPoolExecutor(count) as pool:
-        outcomes = list(pool.map(functools.partial(_try_copy_batch, source, target), batches))
-    left = [
-        entry
-        for batch, is_copied in zip(batches, outcomes, strict=True)
-        if not is_copied
-        for entry in batch
-    ]
-    for entry in left:
-        with contextlib.suppress(FileNotFoundError):  # the process did not get that far
-            os.remove(target + entry)
-    return left
+    def __init__(self) -> None:
+        self._devices_without_clones: set[int] = set()
+
+    def copy_file(self, source: str, target: str) -> None:
+        """Copy `source` to the new file `target`, unless it is gone or cannot be read."""
+        try:
+            reader = os.open(source, os.O_RDONLY | os.O_NONBLOCK)  # it may have become a pipe
+        except (FileNotFoundError, PermissionError):  # see file_trees.py
+            return
+        try:
+            status = os.fstat(reader)
+            writer = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+            try:
+                if not self._try_clone(reader, writer, status.st_dev):
+                    _copy_content(reader, writer)
+                _copy_metadata(writer, status)
+            finally:
+                os.close(writer)
+        finally:
+            os.close(reader)
+
+    def _try_clone(self, reader: int, writer: int, device: int) -> bool:
+        if sys.platform != "linux" or device in self._devices_without_clones:
+            return False
+        import fcntl  # Windows has none, and must still be able to import this module
+
+        try:
+            fcntl.ioctl(writer, _FICLONE, reader)
+        except OSError as error:
+            if error.errno in _OUT_OF_SPACE:
+                raise
+            self._devices_without_clones.add(device)
+            return False
+        return True
 
 
-def _try_copy_batch(source: str, target: str, files: Sequence[str]) -> bool:
-    """Copy `files` in another process, and return whether it copied all of them."""
-    argv = [sys.executable, "-I", "-S", file_copier.__file__, str(os.getpid()), source, target]
-    try:
-        with tempfile.TemporaryFile() as entries:  # a forked child would keep a pipe open
-            entries.write(os.fsencode("\0".join(files)))
-            entries.seek(0)
-            process = subprocess.run(
-                argv,
-                stdin=entries,
-                stderr=subprocess.DEVNULL,
-                start_new_session=True,  # what Ctrl-C stops is for this process to decide
-                check=False,
-            )
-    except OSError:  # the user has reached the limit on processes
-        return False
-    return process.returncode == 0
+def _copy_metadata(target: str | int, status: os.stat_result) -> None:
+    """Give `target` the mode and timestamps in `status`."""
+    os.chmod(target, stat.S_IMODE(status.st_mode) & ~(stat.S_ISUID | stat.S_ISGID))
+    os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+def _copy_content(reader: int, writer: int) -> None:
+    while chunk := os.read(reader, _CHUNK_BYTES):
+        while chunk:
+            chunk = chunk[os.write(writer, chunk) :]
 
 
 def _copy_symlink(source: str, target: str) -> None:

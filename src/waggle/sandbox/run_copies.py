@@ -45,7 +45,7 @@ class RunCopier:
         self._listing_lock = threading.Lock()
         """Threads that list concurrently spend most of the time handing over the GIL."""
         self._large_copy_lock = threading.Lock()
-        """One copy already uses the cores, and the first agent need not wait for the others'."""
+        """Threads that copy concurrently are slower than one, and delay the first agent."""
         self.spares = SpareCopies(self._scratch)
         root = repository.work_tree
         self.roots = tuple(dict.fromkeys((root, os.path.realpath(root)))) if root else ()

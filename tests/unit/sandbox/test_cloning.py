@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from waggle.errors import WaggleError
-from waggle.sandbox import cloning, file_copier, file_trees, spare_copies
+from waggle.sandbox import cloning, file_trees, spare_copies
 from waggle.sandbox.file_trees import contains_any, list_tree
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.spare_copies import SpareCopies
@@ -42,11 +42,7 @@ def describe_tree(root: Path) -> dict[str, object]:
     return {str(path.relative_to(root)): describe(path) for path in root.rglob("*")}
 
 
-@pytest.mark.parametrize("batch_files", [2, 1000])
-def test_copy_keeps_modes_times_and_symlinks_and_shares_nothing(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batch_files: int
-) -> None:
-    monkeypatch.setattr(cloning, "BATCH_FILES_MIN", batch_files)
+def test_copy_keeps_modes_times_and_symlinks_and_shares_nothing(tmp_path: Path) -> None:
     source, target = create_tree(tmp_path / "source"), tmp_path / "run/target"
     (source / "c").chmod(0o555)
     (source / "large").write_bytes(bytes(range(256)) * 10_000)
@@ -58,52 +54,6 @@ def test_copy_keeps_modes_times_and_symlinks_and_shares_nothing(
     assert describe_tree(target) == expected
     (target / "b/index.js").write_text("changed")
     assert describe_tree(source) == expected
-
-
-@pytest.fixture
-def copied_here(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Divide even a small copy among three processes, and collect what this one copies."""
-    sources: list[str] = []
-    copy_file = file_copier.FileCopier.copy_file
-
-    def record_copy(copier: file_copier.FileCopier, source: str, target: str) -> None:
-        sources.append(source)
-        copy_file(copier, source, target)
-
-    monkeypatch.setattr(file_copier.FileCopier, "copy_file", record_copy)
-    monkeypatch.setattr(cloning, "_load_clonefile", lambda: None)
-    monkeypatch.setattr(cloning, "BATCH_FILES_MIN", 1)
-    monkeypatch.setattr(os, "cpu_count", lambda: 3)
-    return sources
-
-
-def test_many_files_are_copied_by_other_processes(tmp_path: Path, copied_here: list[str]) -> None:
-    source = create_tree(tmp_path / "source")
-    (source / "-a name\nin two lines, \N{HONEYBEE}").write_text("text")
-    cloning.copy_path(str(source), str(tmp_path / "target"))
-    assert (copied_here, describe_tree(tmp_path / "target")) == ([], describe_tree(source))
-
-
-def test_files_of_a_failed_process_are_copied_again(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, copied_here: list[str]
-) -> None:
-    source, program = create_tree(tmp_path / "source"), tmp_path / "crash.py"
-    program.write_text(
-        "import sys\n"
-        "open(sys.argv[3] + sys.stdin.read().split('\\0')[0], 'w').write('partial')\n"
-        "sys.exit(1)"
-    )
-    monkeypatch.setattr(file_copier, "__file__", str(program))
-    cloning.copy_path(str(source), str(tmp_path / "target"))
-    assert (len(copied_here), describe_tree(tmp_path / "target")) == (6, describe_tree(source))
-
-
-def test_process_copies_nothing_once_its_parent_is_gone(tmp_path: Path) -> None:
-    source, target = create_tree(tmp_path / "source"), tmp_path / "target"
-    target.mkdir()
-    argv = [sys.executable, "-I", "-S", file_copier.__file__, "-1", f"{source}/b", str(target)]
-    process = subprocess.run(argv, input=b"/index.js", capture_output=True, check=False)
-    assert (process.returncode, process.stderr, list(target.iterdir())) == (1, b"", [])
 
 
 @pytest.mark.parametrize("status", [0, -1])
@@ -135,7 +85,7 @@ def test_full_disk_and_read_error_are_reported(
 
     with monkeypatch.context() as patch:
         patch.setattr(cloning, "_load_clonefile", lambda: None)
-        patch.setattr("waggle.sandbox.file_copier.FileCopier._try_clone", fail)
+        patch.setattr("waggle.sandbox.cloning.FileCopier._try_clone", fail)
         with pytest.raises(WaggleError, match=r"cannot copy .*No space left"):
             cloning.copy_path(str(source), str(tmp_path / "target"))
         patch.setattr(file_trees, "_list_directory", fail)
