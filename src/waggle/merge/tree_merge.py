@@ -19,7 +19,7 @@ from waggle.errors import WaggleError
 from waggle.git.fsck import GITLINK, find_missing_blobs, is_forbidden_path, needs_fsck, passes_fsck
 from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
-from waggle.git.pack import Pack, compute_object_id
+from waggle.git.pack import Pack
 from waggle.git.private_refs import format_private_ref
 from waggle.git.scratch import has_merge_tree, open_scratch_repository
 from waggle.git.small_packs import consolidate_small_packs
@@ -46,7 +46,6 @@ from waggle.merge.tree_diff import (
     read_tree_id,
 )
 from waggle.merge.tree_reader import TreeReader
-from waggle.utils.common_affix import find_single_edit
 
 __all__ = [
     "MemoryTree",
@@ -61,7 +60,6 @@ __all__ = [
 CACHED_BYTES_MAX = 256 * 1024 * 1024
 """The approximate memory for the results of merges; the least recently used go first."""
 CACHED_CHECKS_MAX = 4096
-CACHED_ROOTS_MAX = 4
 _PATH_OVERHEAD_BYTES = 512
 _WHOLE_CHANGE = MergeConflict((".",))
 
@@ -78,7 +76,6 @@ class MergeCache:
         self._merges: dict[bytes, MergeResult] = {}
         self._cached_bytes = 0
         self._passes_fsck = lru_cache(CACHED_CHECKS_MAX)(passes_fsck)
-        self._read_dir = lru_cache(CACHED_ROOTS_MAX)(TreeBuilder)
         self._last_chain: tuple[str, Sequence[NewCommit], Sequence[WrittenCommit]] = ("", (), ())
 
     def write_chain(
@@ -105,10 +102,6 @@ class MergeCache:
     def create_memory_tree(self, commit: str) -> MemoryTree:
         """Return a tree that starts as the tree of `commit`."""
         return MemoryTree(self, commit)
-
-    def create_root_tree_builder(self, commit: str) -> TreeBuilder:
-        """Return an editable copy of the root directory of `commit`."""
-        return self._read_dir(self.objects, read_tree_id(self.objects, commit)).copy()
 
     def prefetch_diffs(self, pairs: Iterable[ObjectPair]) -> None:
         """Compare many pairs of commits in one batch, which is faster than one by one."""
@@ -361,7 +354,7 @@ class MemoryTree:
     def _pack_tree(self, before: str, change: TreeDiff) -> tuple[str, Pack]:
         """Return the id of this tree, and a pack of the objects that git needs to merge into it."""
         objects, pack = self.cache.objects, Pack(zlib.Z_NO_COMPRESSION)
-        root = self.cache.create_root_tree_builder(self.commit)
+        root = TreeBuilder(objects, read_tree_id(objects, self.commit))
         needs_every_blob = not has_merge_tree(objects.common_dir)
         for path, new in self.files.items():
             _apply_change_to_tree(root, new)
@@ -441,12 +434,10 @@ def write_commits(
     objects, pack = Objects(repository.common_dir), Pack()
     root = TreeBuilder(objects, read_tree_id(objects, onto))
     written, parent = list[WrittenCommit](), onto
-    merged: dict[str, bytes] = {}
     for new_commit in new_commits:
         for change in new_commit.changes:
             if change.data is not None:
-                _add_merged_blob(pack, change.data, merged.get(change.path))
-                merged[change.path] = change.data
+                pack.add("blob", change.data)
             _apply_change_to_tree(root, change)
         tree = root.write(pack)
         parent = pack.add("commit", _serialize_commit(new_commit, tree, parent))
@@ -457,19 +448,6 @@ def write_commits(
         with suppress(WaggleError):  # another process is repacking; a later call will do it
             consolidate_small_packs(objects.git)
     return written
-
-
-def _add_merged_blob(pack: Pack, data: bytes, previous: bytes | None) -> None:
-    """Add a merged file to the pack, as a delta against its previous version if there is one."""
-    if previous is None:
-        pack.add("blob", data)
-    else:
-        pack.add(
-            "blob",
-            data,
-            (compute_object_id("blob", previous), len(previous)),
-            [find_single_edit(previous, data)],
-        )
 
 
 def _serialize_commit(new_commit: NewCommit, tree: str, parent: str) -> bytes:

@@ -1,7 +1,6 @@
 """General-purpose utilities that the other packages build on.
 
 clock         the hybrid logical clock, and the size limits of the log
-common_affix  the range in which two sequences differ
 debug         the debug log, which costs nothing while it is off
 files         atomic and durable writes, cache files
 globs         glob matching for repository paths

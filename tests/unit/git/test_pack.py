@@ -12,7 +12,6 @@ from waggle.git.libgit2 import Objects
 from waggle.git.pack import Pack, compute_object_id
 from waggle.git.repo import BLOB_MODE
 from waggle.git.trees import TreeBuilder
-from waggle.utils.common_affix import find_single_edit
 
 SEEDS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 
@@ -26,9 +25,7 @@ def test_any_series_of_blob_versions_can_be_read_back(world: World, seed: int) -
         old = versions[-1]
         start, end = sorted(rng.choice((0, len(old), rng.randint(0, len(old)))) for _ in range(2))
         new = old[:start] + rng.randbytes(rng.choice((0, 0, 1, 127, 128, 70_000))) + old[end:]
-        pack.add(
-            "blob", new, (compute_object_id("blob", old), len(old)), [find_single_edit(old, new)]
-        )
+        pack.add("blob", new)
         versions.append(new)
     objects = Objects(world.create_repository("one", "--bare").common_dir)
     objects.import_pack(bytes(pack), "--strict")
