@@ -21,9 +21,7 @@ from tests.support.properties.worlds import (
     worlds,
 )
 
-from waggle.logstore import received, segments
-from waggle.logstore.segments import SegmentReader
-from waggle.logstore.tips import advance_tips_from_local_refs
+from waggle.logstore import segments
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.rulings import Rejection, Ruling
@@ -39,11 +37,9 @@ from waggle.workqueue.scheduling import leaderboard
 
 @contextmanager
 def use_simple_path() -> Iterator[None]:
-    """Check every signature, read every commit again, fold each segment alone and skip no log."""
+    """Check every signature, fold each segment alone and skip no log."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(segments, "SIGNING_KEYS_MAX", 0)
-        patch.setattr(segments, "KEPT_COMMIT_BYTES_MAX", 0)
-        patch.setattr(received, "RECEIVED_BYTES_MAX", 0)
         patch.setattr(updater, "FOLD_BATCH_ENTRIES", 1)
         patch.setattr(updater, "SETTLED_DIGEST_LOGS_MIN", 2**62)
         yield
@@ -74,13 +70,6 @@ def test_the_view_equals_that_of_the_simple_path_after_every_step(
     fast, simple = (make_courier(world, name, scenario) for name in ("fast", "simple"))
     monkeypatch.setattr(updater, "SETTLED_DIGEST_LOGS_MIN", 1)
     monkeypatch.setattr(updater, "FOLD_BATCH_ENTRIES", random.choice((5, 2048)))
-    monkeypatch.setattr(received, "RECEIVED_BYTES_MAX", random.choice((5000, 2**26)))
-    logs = SegmentReader(fast.space.objects, fast.space.updater.reader.received)
-    monkeypatch.setattr(
-        fast.space,
-        "discover_logs",
-        lambda: advance_tips_from_local_refs(fast.space.journal, logs, fast.space.name),
-    )
     other_process = world.open_memory_space(fast.space.repository)
     for _ in range(20):
         for _ in range(random.randrange(1, 4)):

@@ -3,7 +3,6 @@
 commit       turn journal entries into signed log segments, safely across crashes
 segments     read and verify log segments
 tips         how far each log is verified, and what was rejected
-received     entries that were just verified, on their way to the view
 archive      one ref for the logs of retired devices
 live_buffer  lines received live, before their segments arrive
 live_ingest  verify and store those lines

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from waggle.errors import DamagedError, WaggleError
 from waggle.log import chain
 from waggle.log.chain import Head, Link, Refusal
-from waggle.logstore.received import ReceivedEntries
 from waggle.store.journal import Journal
 from waggle.utils.ids import blake2b
 
@@ -50,7 +49,6 @@ class LogReader:
         self.space = space
         self.journal = journal
         self.live_buffer = live_buffer
-        self.received = ReceivedEntries()
         self._get_objects = get_objects
 
     def get_initial_head(self, replica: str) -> Head:
@@ -142,8 +140,6 @@ class LogReader:
 
     def _read_committed(self, replica: str, oid: str, after: Head) -> Iterable[list[Link]]:
         """Return batches of another replica's entries from `after` to the segment `oid`."""
-        if (batches := self.received.take_batches(replica, oid, after)) is not None:
-            return batches
         _, committed_seq, _ = self._get_tip(replica)
         return self._iter_segment_links(replica, oid, after) if after.seq < committed_seq else ()
 

@@ -24,25 +24,21 @@ from waggle.log.segment import (
     validate_segment,
 )
 from waggle.log.sshsig import format_public_key, verify_and_get_public_key
-from waggle.logstore.received import ReceivedEntries
 from waggle.store.identity import encode_reappended_body
 from waggle.store.journal import Journal, PendingLine
 from waggle.utils.clock import SEGMENT_BYTES_MAX, is_in_future
 from waggle.utils.ids import blake2b, derive_replica_id
 
-KEPT_COMMIT_BYTES_MAX = 1 << 20
-"""How much of a chain's commits is kept from the walk back, rather than read a second time."""
 SIGNING_KEYS_MAX = 1 << 16
 """The number of commits whose verified signature a process remembers, at about 170 bytes each."""
 
 
 class Segment(Struct, frozen=True):
-    """A log segment as stored in git: its commit id, statement, raw lines and signing key."""
+    """A log segment as stored in git: its commit id, statement and raw lines."""
 
     oid: str
     statement: SegmentStatement
     lines: list[bytes]
-    key: bytes
 
 
 class ReadResult(Struct, frozen=True):
@@ -70,32 +66,24 @@ class InvalidSegmentError(DamagedError):
 class SegmentReader:
     """Reads log segments from a repository."""
 
-    def __init__(self, objects: Repo, received: ReceivedEntries | None = None) -> None:
-        """Read from `objects`, and add the entries that verify to `received`."""
+    def __init__(self, objects: Repo) -> None:
         self.objects = objects
-        self._received = received
 
-    def read_segment(
-        self, oid: str, space: str, replica: str, commit: bytes | None = None
-    ) -> Segment:
-        """Read and authenticate a segment, or raise InvalidSegmentError or MissingObjectError.
-
-        `commit` is the content of `oid`, if the caller has just read it.
-        """
+    def read_segment(self, oid: str, space: str, replica: str) -> Segment:
+        """Read and authenticate a segment, or raise InvalidSegmentError or MissingObjectError."""
         try:
-            commit = commit or self.objects.read_bytes(oid, SEGMENT_OBJECT_BYTES_MAX)
-            statement, key = _verify_statement(commit, space, replica)
+            commit = self.objects.read_bytes(oid, SEGMENT_OBJECT_BYTES_MAX)
+            statement = verify_segment_commit(commit, space, replica)
             lines = split_entry_lines(
                 self.objects.read_file_in_raw_commit(oid, commit, ENTRIES_FILE, SEGMENT_BYTES_MAX)
             )
         except ValueError as error:
             raise InvalidSegmentError(f"log segment {oid[:12]}: {error}") from error
-        return Segment(oid, statement, lines, key)
+        return Segment(oid, statement, lines)
 
     def get_signing_key(self, oid: str) -> str:
         """Return the one-line public key that signed an already verified segment."""
-        key = self._received.get_signing_key(oid) if self._received else None
-        return format_public_key(key or _verify_commit_signature(self.objects.read_bytes(oid)))
+        return format_public_key(_verify_commit_signature(self.objects.read_bytes(oid)))
 
     def is_signed(self, oid: str) -> bool:
         """Return whether a commit has a valid signature from any key. Rewritten commits do not."""
@@ -136,11 +124,6 @@ class SegmentReader:
 
         Raise InvalidSegmentError or MissingObjectError if the chain is broken.
         """
-        for commit_id, statement, _ in self._walk_raw_commits(oid):
-            yield commit_id, statement
-
-    def _walk_raw_commits(self, oid: str) -> Iterator[tuple[str, SegmentStatement, bytes]]:
-        """Walk like `walk_backward`, and also yield the content of each commit."""
         commit_id: str | None = oid
         next_first_seq = 2**62
         while commit_id is not None:
@@ -153,7 +136,7 @@ class SegmentReader:
             if not 0 < statement.first <= statement.last < next_first_seq:
                 raise InvalidSegmentError(f"log segment {commit_id[:12]}: out of order")
             next_first_seq = statement.first
-            yield commit_id, statement, commit
+            yield commit_id, statement
             parents = _parse_header_parents(header) if statement.first > 1 else []
             commit_id = parents[0] if parents else None
 
@@ -172,17 +155,13 @@ class SegmentReader:
     ) -> Iterator[tuple[str, list[Link]] | Refusal]:
         """Yield each segment's commit id with its verified entries, like `read_links`."""
         head = after
-        if self._received is not None:
-            self._received.begin_chain(replica, after)
         try:
-            for commit_id, commit in self._list_commits_after(oid, after.seq):
-                segment = self.read_segment(commit_id, space, replica, commit)
+            for commit_id in self._list_commits_after(oid, after.seq):
+                segment = self.read_segment(commit_id, space, replica)
                 result = validate_segment(head, *_skip_known_lines(segment, head))
                 if isinstance(result, Refusal):
                     yield result
                     return
-                if self._received is not None:
-                    self._received.add_segment(replica, commit_id, segment.key, result)
                 yield commit_id, result
                 head = Head(result[-1].seq, result[-1].id, result[-1].envelope.at)
         except MissingObjectError as error:
@@ -190,15 +169,13 @@ class SegmentReader:
         except InvalidSegmentError as error:
             yield Refusal(head.seq + 1, str(error))
 
-    def _list_commits_after(self, oid: str, seq: int) -> list[tuple[str, bytes | None]]:
-        """Return the segments that follow `seq`, oldest first, with their content if it is kept."""
-        commits: list[tuple[str, bytes | None]] = []
-        read_bytes = 0
-        for commit_id, statement, commit in self._walk_raw_commits(oid):
+    def _list_commits_after(self, oid: str, seq: int) -> list[str]:
+        """Return the segments that follow `seq`, oldest first."""
+        commits: list[str] = []
+        for commit_id, statement in self.walk_backward(oid):
             if statement.last <= seq:
                 break
-            read_bytes += len(commit)
-            commits.append((commit_id, commit if read_bytes <= KEPT_COMMIT_BYTES_MAX else None))
+            commits.append(commit_id)
             if statement.first <= seq + 1:
                 break
         return commits[::-1]
@@ -218,17 +195,11 @@ def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentSta
 
     Raise ValueError with the reason if the commit is not a segment of that log.
     """
-    return _verify_statement(commit, space, replica)[0]
-
-
-def _verify_statement(commit: bytes, space: str, replica: str) -> tuple[SegmentStatement, bytes]:
-    """Verify a commit like `verify_segment_commit`, and also return the raw key that signed it."""
     statement = parse_segment_message(commit.partition(b"\n\n")[2].decode())  # may raise ValueError
-    if (statement.space, statement.replica) == (space, replica):
-        key = _verify_commit_signature(commit)
-        if derive_replica_id(key) == replica:
-            return statement, key
-    raise ValueError("signed for another log or by another device")
+    is_for_log = (statement.space, statement.replica) == (space, replica)
+    if not is_for_log or get_commit_signer(commit) != replica:
+        raise ValueError("signed for another log or by another device")
+    return statement
 
 
 def get_commit_signer(commit: bytes) -> str:

@@ -199,7 +199,7 @@ class _MirrorVerifier:
     ) -> None:
         self.space = space
         self.remote = remote
-        self.logs = SegmentReader(space.objects, space.updater.reader.received)
+        self.logs = SegmentReader(space.objects)
         self.refusals = RefusalCache(space.journal, space.objects, space.name)
         self.moves = TipMoveBatch(space.journal)
         self.oversized: dict[str, RejectedRef] = {}

@@ -285,8 +285,6 @@ class ViewUpdater:
                 view_version = self.view.get_data_version()
         except FaultyEntryError:
             return self._fold_in_transaction(from_scratch=from_scratch, skip_faulty=True)
-        finally:
-            self.reader.received.clear()
         self._bookkeeping_version = view_version
         return view_version
 

@@ -1,8 +1,7 @@
-"""What a fleet's history costs, counted in signatures, object reads and batches."""
+"""What a fleet's history costs, counted in signatures and batches."""
 
 from __future__ import annotations
 
-from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +9,6 @@ import pytest
 from tests.conftest import World
 from tests.integration.sync.test_archive import Fleet
 
-from waggle.git.libgit2 import Objects
 from waggle.log import sshsig
 from waggle.logstore import archive, segments
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
@@ -51,7 +49,7 @@ def archive_forged_logs(fleet: Fleet, *, damaged: bool = False) -> dict[str, lis
     return commits
 
 
-def test_a_new_device_checks_and_reads_each_segment_once(
+def test_a_new_device_checks_each_signature_once(
     world: World, hub: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fleet = Fleet(world, hub)
@@ -59,12 +57,9 @@ def test_a_new_device_checks_and_reads_each_segment_once(
     fresh = world.open_space("fresh")
     monkeypatch.setattr(segments, "_signing_keys", {})
     signatures = count_calls(monkeypatch, sshsig, "_build_signed_blob")
-    reads = count_calls(monkeypatch, Objects, "read_object")
     batches = count_calls(monkeypatch, View, "_apply_folds")
     fleet.sync(fresh)
     fresh.refresh_view()
-    read_counts = Counter(args[1] for args in reads)
-    assert [read_counts[oid] for oid in commits] == [1] * len(commits)
     assert [len(entries) for _, entries in batches] == [len(commits) + len(fleet.workers)]
     fresh.rebuild_view()
     assert len(signatures) == len({*signatures}) == len(commits) + len(fleet.workers)
@@ -80,14 +75,17 @@ def test_a_valid_last_segment_does_not_vouch_for_a_forged_earlier_one(
     assert fresh.compute_digest()[1].keys() == {worker.replica for worker in fleet.workers}
 
 
-def test_a_commit_that_changes_after_it_was_verified_is_checked_again(world: World) -> None:
+def test_a_commit_that_changes_after_it_was_verified_is_checked_again(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     space = world.open_memory_space()
     forger, logs = world.create_forger(space), SegmentReader(space.objects)
     oid = forger.write_segment(forger.make_lines(1))
     logs.read_segment(oid, space.name, forger.replica)
     changed = space.objects.read_bytes(oid).replace(b"1 task.add", b"2 task.add")
+    monkeypatch.setattr(space.objects, "read_bytes", lambda *_: changed)
     with pytest.raises(InvalidSegmentError, match="does not match"):
-        logs.read_segment(oid, space.name, forger.replica, changed)
+        logs.read_segment(oid, space.name, forger.replica)
 
 
 def test_an_append_makes_a_settled_view_look_at_one_log(
