@@ -27,7 +27,7 @@ from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.mcp.dispatch import Dispatcher, EventListener, ignore_event
 from waggle.mcp.tools import Resource
-from waggle.ranking import candidates, projection, rulings
+from waggle.ranking import candidates, rulings
 from waggle.space import LocalSpace
 from waggle.space_handle import SpaceHandle
 from waggle.state import agent_questions, facts, forge, remarks, runs, task_lists, tasks
@@ -84,7 +84,6 @@ _FILTERED_MODULES = (
     forge,
     candidates,
     rulings,
-    projection,
 )
 _FILTER_SQL = "".join(owner.SANDBOX_VIEWS_SQL for owner in _FILTERED_MODULES)
 """Temporary views that hide what other agents wrote since the race began, and all candidates but

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
-from waggle.ranking import candidates, checks, projection, rulings, tiebreak, votes
+from waggle.ranking import candidates, checks, rulings, tiebreak, votes
 from waggle.ranking.candidates import ProposedCandidate, get_unverified_writer_family
 from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
 from waggle.ranking.rulings import RulingInForce
@@ -195,10 +195,10 @@ class _BallotRequest(Struct, frozen=True):
 def _read_ballot_with_votes(
     db: sqlite3.Connection, request: _BallotRequest, local_replica: str | None
 ) -> Ballot:
-    cached = _get_cached_ballot(db, request)
-    tallies_by_number = _read_vote_tallies(db, cached.numbers, cached.ballot.track_records)
+    ballot, numbers = _read_ballot_without_votes(db, request)
+    tallies_by_number = _read_vote_tallies(db, numbers, ballot.track_records)
     entries = []
-    for number, candidate in zip(cached.numbers, cached.ballot.candidates, strict=True):
+    for number, candidate in zip(numbers, ballot.candidates, strict=True):
         tallies, opinions = tallies_by_number.get(number, ()), candidate.opinions
         if tallies and opinions:
             voted = {tally.group.key for tally in tallies}
@@ -206,33 +206,7 @@ def _read_ballot_with_votes(
         entries.append(
             replace(candidate, votes=tuple(tallies), opinions=opinions, local_replica=local_replica)
         )
-    return replace(cached.ballot, candidates=tuple(entries))
-
-
-class _CachedBallot(Struct, frozen=True):
-    """A ballot without its votes. Most entries are votes, and they change nothing else in it."""
-
-    version: int | None
-    """The fold's state version when the ballot was read."""
-    ballot: Ballot
-    numbers: Sequence[int]
-    """The numbers that identify the candidates in the vote tables, in ballot order."""
-
-
-_CACHE_ENTRIES_MAX = 16
-_ballot_cache: dict[_BallotRequest, _CachedBallot] = {}
-
-
-def _get_cached_ballot(db: sqlite3.Connection, request: _BallotRequest) -> _CachedBallot:
-    """Return the cached ballot without votes, and reload it if the fold's state has changed."""
-    version, cached = projection.get_ballot_cache_version(db), _ballot_cache.get(request)
-    if cached is None or version is None or cached.version != version:
-        if len(_ballot_cache) >= _CACHE_ENTRIES_MAX:
-            _ballot_cache.clear()
-        cached = _ballot_cache[request] = _CachedBallot(
-            version, *_read_ballot_without_votes(db, request)
-        )
-    return cached
+    return replace(ballot, candidates=tuple(entries))
 
 
 def _read_ballot_without_votes(

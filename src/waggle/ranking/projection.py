@@ -7,7 +7,6 @@ rows converge whether a candidate, its votes or a ruling arrives first.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -23,15 +22,6 @@ from waggle.ranking.votes import Vote
 from waggle.view.view import Tables
 
 _TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts)
-_SCHEMA = """
-CREATE TABLE judging(only INTEGER PRIMARY KEY, state INTEGER NOT NULL, last INTEGER NOT NULL);
-"""
-SANDBOX_VIEWS_SQL = """
-CREATE TEMP VIEW judging AS SELECT * FROM main.judging WHERE 0;
-"""
-"""Agents in a race share a process but have different views, so nothing that one of them reads may
-be cached for the next; see broker/permissions.py.
-"""
 
 
 class RankingFold:
@@ -50,7 +40,7 @@ class RankingFold:
         Answer,
         VerdictRecord,
     )
-    schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES) + _SCHEMA
+    schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES)
     digest_queries_by_table: Mapping[str, str] = {
         name: query for owner in _TABLE_MODULES for name, query in owner.DIGESTS.items()
     }
@@ -79,48 +69,8 @@ class RankingFold:
             verdicts.store_verdict(tables, entry, record.candidate, record.verdict)
         if tiebreak_entries := by_kind[Value] + by_kind[Answer]:
             tiebreak.fold_values_and_answers(tables, tiebreak_entries)
-        vote_entries = by_kind[Vote]
-        first_vote = votes.fold_votes(tables, vote_entries) if vote_entries else _TIMESTAMP_MAX
-        timestamps = [
-            _get_effective_timestamp(entry) for entry in entries if type(entry.body) is not Vote
-        ]
-        _update_ballot_cache_version(db, timestamps, first_vote)
+        if vote_entries := by_kind[Vote]:
+            votes.fold_votes(tables, vote_entries)
 
 
 RANKING_FOLD = RankingFold()
-
-
-def get_ballot_cache_version(db: sqlite3.Connection) -> int | None:
-    """Return a value that changes whenever a ballot may have changed, apart from its votes.
-
-    Return None if nothing may be cached. The value is random rather than a counter, so that a copy
-    of this view or a view with a different history is never mistaken for this one.
-    """
-    row = db.execute("SELECT state FROM judging").fetchone()
-    return None if row is None else int(row[0])
-
-
-_TIMESTAMP_MAX = (1 << 63) - 1
-"""The largest timestamp that SQLite can store."""
-
-
-def _get_effective_timestamp(entry: Entry) -> int:
-    """Return the timestamp from which an entry's information about candidates was known."""
-    body, at = entry.body, entry.at
-    return min(
-        max(at, body.made << 16) if isinstance(body, Ruling | Rejection) else at, _TIMESTAMP_MAX
-    )
-
-
-def _update_ballot_cache_version(
-    db: sqlite3.Connection, timestamps: Sequence[int], first_vote: int
-) -> None:
-    """Change the state version after any non-vote entry, or a vote that predates such an entry.
-
-    Only such a vote, or one that replaces it, can affect track records, because it was cast before
-    the candidate's outcome was known. Most votes come later and leave the cached weights valid.
-    """
-    row = db.execute("SELECT last FROM judging").fetchone()
-    last = max([row[0] if row else 0, *timestamps])
-    if timestamps or first_vote < last:
-        db.execute("REPLACE INTO judging VALUES(1, random(), ?)", (last,))

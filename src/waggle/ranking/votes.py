@@ -98,14 +98,10 @@ ON CONFLICT(candidate, voter) DO UPDATE SET
 mistake once the outcome is known. In both cases a vote from a race is only replaced by another from
 a race, because outside a race anyone can vote under an agent's name.
 """
-_SELECT_FIRST_VOTE_TIME = """
-SELECT min(v.first_at) FROM json_each(?) j JOIN vote v
-ON v.candidate = json_extract(j.value, '$[0]') AND v.voter = json_extract(j.value, '$[1]')
-"""
 
 
-def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> int:
-    """Store votes, and return the earliest time among them and the votes that they replace."""
+def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
+    """Store votes. The triggers update their tallies."""
     voters: dict[tuple[str, Agent, bool], tuple[int, int]] = {}
     rows: list[tuple[int, int, int, int, int, str, int, int]] = []
     for entry, body in entries:
@@ -125,13 +121,6 @@ def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> int:
         _UPSERT_VOTE,
         [(*vote, 1 if authors.get(vote[0], vote[1]) != vote[1] else 0) for vote in rows],
     )
-    times = [vote[4] for vote in rows]
-    vouched = [vote[:2] for vote in rows if vote[7]]  # only these replace an older vote in a record
-    if vouched:
-        times += tables.db.execute(
-            _SELECT_FIRST_VOTE_TIME, (msgspec.json.encode(vouched).decode(),)
-        ).fetchone()
-    return min(times)
 
 
 def _intern_voter(tables: Tables, entry: Entry, *, raced: bool) -> tuple[int, int]:

@@ -119,23 +119,6 @@ def test_changing_a_vote_does_not_erase_a_mistake(space: LocalSpace) -> None:
     assert get_candidate(space, other).votes == (before,)
 
 
-def test_cached_track_record_is_invalidated_when_its_vote_is_replaced(
-    space: LocalSpace, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Someone votes under an agent's name, and the agent votes after the outcome is known."""
-    first, second = add_task(space, "1"), add_task(space, "2")
-    wrong = publish_candidate(space, first, CODEX, "a", raced=True)
-    other = publish_candidate(space, second, CODEX, "b", raced=True)
-    for candidate, raced in ((wrong, False), (other, True)):
-        space.append(Draft(body=Vote(candidate=candidate, score=100, raced=raced)), CLAUDE)
-    record_test_run(space, wrong, 1)
-    assert get_candidate(space, other).votes
-    space.append(Draft(body=Vote(candidate=wrong, score=0, raced=True)), CLAUDE)
-    cached = get_candidate(space, other)
-    monkeypatch.setattr(ballot, "_ballot_cache", {})
-    assert get_candidate(space, other) == cached
-
-
 def test_remote_agent_is_not_confused_with_a_local_one_of_the_same_name(world: World) -> None:
     here, there = world.open_space("here"), world.open_space("there")
     ann = Agent(name="ann")
