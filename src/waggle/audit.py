@@ -191,7 +191,7 @@ class _Verifier:
         self.journal = space.journal
         self.objects = space.objects
         self.logs = SegmentReader(space.objects)
-        self.archives = ArchiveReader(space.objects, space.store_dir)
+        self.archives = ArchiveReader(space.objects)
         self.decoders = space.updater.decoders
         self.operators = trust.get_effective_operators(
             space.view.db, frozenset(space.config.operators)

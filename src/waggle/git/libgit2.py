@@ -1,8 +1,8 @@
 """The on-disk repository. Objects and refs are durable before a write is acknowledged.
 
-Objects are written in process by libgit2 and fsynced together, which takes about as long as syncing
-one. Refs are updated with `git update-ref`, because libgit2 does not create them atomically. The
-directories that contain new files are fsynced too.
+Objects are written in process by libgit2 and fsynced together. Refs are updated with
+`git update-ref`, because libgit2 does not create them atomically. The directories that contain new
+files are fsynced too.
 
 An existing object may be truncated by a power failure, or not yet durable because git or a killed
 waggle process wrote it. It is therefore read and compared before it is reused, and fsynced with the

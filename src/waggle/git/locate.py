@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 
 from waggle.errors import WaggleError
-from waggle.utils.ids import is_hex
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -119,26 +118,6 @@ def is_owned_by_other_user(repository: Repository, environ: Mapping[str, str]) -
         return False
     paths = (repository.work_tree or repository.git_dir, repository.git_dir)
     return any(os.stat(path).st_uid != os.geteuid() for path in paths)
-
-
-def read_head_commit(repository: Repository) -> str | None:
-    """Read the commit id of HEAD from git's files. Return "" if there is no commit yet.
-
-    Return None if only git can resolve it: with reftable (indicated by `.invalid`), a detached HEAD
-    or a chain of symbolic refs.
-    """
-    name = (_read_first_line(os.path.join(repository.git_dir, "HEAD")) or "").removeprefix("ref: ")
-    if not name.startswith("refs/heads/") or name.endswith(".invalid"):
-        return None
-    line = _read_first_line(os.path.join(repository.common_dir, name))
-    if line is not None:
-        return line if is_hex(line, 40) else None
-    try:  # read packed-refs last, because git packs a ref before deleting its file
-        with open(os.path.join(repository.common_dir, "packed-refs"), "rb") as file:
-            before, separator, _ = file.read().partition(os.fsencode(f" {name}\n"))
-    except FileNotFoundError:
-        return ""
-    return before[-40:].decode() if separator else ""
 
 
 BROKER_LINK_NAME = "waggle-door"

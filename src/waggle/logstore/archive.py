@@ -14,19 +14,15 @@ that has it.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from waggle.git.locate import ARCHIVE_DIR, LOG_REF_PREFIX
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 from waggle.log.segment import encode_commit
 from waggle.logstore.segments import parse_commit_parents
-from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.ids import is_replica_id
 
 if TYPE_CHECKING:
@@ -34,7 +30,6 @@ if TYPE_CHECKING:
 
 LOGS_PER_COMMIT_MAX = 500
 """The number of logs that one commit of an archive adds."""
-INDEX_CACHE_DIR = "archives"
 _SUBJECT = "waggle archive"
 _AUTHOR = b"waggle <archive@waggle.invalid> %d +0000"
 
@@ -78,11 +73,10 @@ def parse_archive_commit(commit: bytes) -> tuple[str | None, dict[str, str]]:
 
 
 class ArchiveReader:
-    """Lists the logs in archives. Each list is cached in a file that is named after its commit."""
+    """Lists the logs in archives."""
 
-    def __init__(self, objects: Repo, store_dir: str) -> None:
+    def __init__(self, objects: Repo) -> None:
         self._objects = objects
-        self._cache_dir = os.path.join(store_dir, INDEX_CACHE_DIR)
         self._indexes: dict[str, dict[str, str]] = {}
 
     def list_local_archives(self, space: str) -> dict[str, str]:
@@ -103,32 +97,13 @@ class ArchiveReader:
         return logs
 
     def _build_index(self, head: str) -> dict[str, str]:
-        """Read the batches back to the last cached one. A later batch overrides an earlier one."""
+        """Read all batches of an archive. A later batch overrides an earlier one."""
         batches: list[dict[str, str]] = []
-        index: dict[str, str] = {}
         oid: str | None = head
-        is_complete = True
-        while oid is not None:
-            cached = read_cache_file(self._get_cache_path(oid), dict[str, str])
-            if cached is not None:
-                index = cached
-                break
-            try:
+        # The logs in and before an unreadable batch count as not archived, and keep their own refs.
+        with suppress(MissingObjectError, TooLargeError, ValueError):
+            while oid is not None:
                 kind, data = self._objects.read_object(oid, SEGMENT_OBJECT_BYTES_MAX)
                 oid, batch = parse_archive_commit(data) if kind == "commit" else (None, {})
-            except (MissingObjectError, TooLargeError, ValueError):
-                # The logs in earlier batches count as not archived, so they keep their own refs.
-                is_complete = False
-                break
-            batches.append(batch)
-        for batch in reversed(batches):
-            index.update(batch)
-        if batches and index and is_complete:
-            write_cache_file(self._get_cache_path(head), msgspec.json.encode(index))
-            if oid is not None:
-                with suppress(OSError):  # another process has removed it
-                    os.remove(self._get_cache_path(oid))
-        return index
-
-    def _get_cache_path(self, oid: str) -> str:
-        return os.path.join(self._cache_dir, f"{oid}.json")
+                batches.append(batch)
+        return {replica: tip for batch in reversed(batches) for replica, tip in batch.items()}

@@ -7,7 +7,6 @@ then stored under private refs so that git keeps the proof.
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Literal
@@ -212,7 +211,7 @@ def advance_tips_from_local_refs(
     """Verify the repository's log refs and archives, advance the tips and return any problems."""
     findings: list[Finding] = []
     moves = TipMoveBatch(journal)
-    archived = ArchiveReader(logs.objects, os.path.dirname(journal.path)).read_local_logs(space)
+    archived = ArchiveReader(logs.objects).read_local_logs(space)
     for replica, oid in archived.items():
         update = plan_tip_update(journal, logs, (space, replica), oid)
         moves.add(update)

@@ -64,7 +64,7 @@ def archive_logs(
     mirror = load_mirror(space.store_dir, remote, space.name)
     archive_ref = remote.get_archive_dir(space.name) + ARCHIVE_NAME
     head = mirror.refs.get(archive_ref)
-    reader = ArchiveReader(space.objects, space.store_dir)
+    reader = ArchiveReader(space.objects)
     archived = reader.read_logs({archive_ref: head} if head else {})
     new_logs = {replica: oid for replica, oid in logs.items() if archived.get(replica) != oid}
     if new_logs:

@@ -146,7 +146,7 @@ class _Archives:
 
     def __init__(self, space: LocalSpace, remote_refs: Mapping[str, str]) -> None:
         self._space = space
-        self._reader = ArchiveReader(space.objects, space.store_dir)
+        self._reader = ArchiveReader(space.objects)
         self._remote_refs = remote_refs
         self._local_refs = self._reader.list_local_archives(space.name)
         self.remote_logs = self._reader.read_logs(remote_refs)

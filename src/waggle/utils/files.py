@@ -114,8 +114,6 @@ def read_cache_file(path: str, value_type: type[T]) -> T | None:
         return None  # truncated or from another version; the caller recreates it
 
 
-FSYNC_THREADS_MAX = 4
-"""The maximum number of files that are synced concurrently."""
 _F_FULLFSYNC = 51
 """The number of this `fcntl` command on macOS."""
 _UNSUPPORTED_ERRNOS = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
@@ -148,42 +146,14 @@ def fsync_directory(path: str) -> None:
 def fsync_paths(paths: Iterable[str]) -> None:
     """Make files and directories durable, skipping any that no longer exist.
 
-    Several are synced concurrently, which on a busy disk takes hardly longer than syncing one.
     On macOS, each drive's cache is flushed once at the end, because that is the slow part.
     """
-    import threading  # imported lazily: votes do not sync files
-
-    pending, errors = list(paths), list[OSError]()
     path_by_device: dict[int, str] = {}
-
-    def fsync_pending() -> None:
-        while pending and not errors:
-            # Another thread took the last path, or the file was packed or pruned.
-            with suppress(IndexError, FileNotFoundError):
-                path = pending.pop()
-                _sync_path(path, os.fsync)
-                if sys.platform == "darwin":
-                    path_by_device[os.stat(path).st_dev] = path
-
-    def fsync_in_thread() -> None:
-        try:
-            fsync_pending()
-        except OSError as error:
-            errors.append(error)
-
-    threads = [
-        threading.Thread(target=fsync_in_thread)
-        for _ in range(min(len(pending), FSYNC_THREADS_MAX) - 1)
-    ]
-    for thread in threads:
-        thread.start()
-    try:
-        fsync_pending()
-    finally:
-        for thread in threads:
-            thread.join()
-    if errors:
-        raise errors[0]
+    for path in paths:
+        with suppress(FileNotFoundError):  # git has packed or pruned it
+            _sync_path(path, os.fsync)
+            if sys.platform == "darwin":
+                path_by_device[os.stat(path).st_dev] = path
     for path in path_by_device.values():
         _flush_drive_cache(path)
 

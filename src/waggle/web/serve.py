@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import socket
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
@@ -133,6 +132,5 @@ def _run_server(
         )
         server = uvicorn.Server(settings)
         context.emit("page", url)
-        threading.Thread(target=site.precompile_templates, daemon=True).start()
         with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop
             server.run(sockets=[listener])

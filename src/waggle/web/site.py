@@ -113,11 +113,6 @@ class Site:
         self.actions.close()
         self.space.close()
 
-    def precompile_templates(self) -> None:
-        """Compile all templates, so that the first requests do not wait for it."""
-        for name in self._templates.list_templates():
-            self._templates.get_template(name)
-
     def _format_writer_name(self, writer: str) -> str:
         return format_writer(writer, self.replica)
 

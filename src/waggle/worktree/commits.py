@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.git.locate import Repository, read_head_commit
+from waggle.git.locate import Repository
 from waggle.git.repo import TREE_MODE, parse_tree
 from waggle.git.subprocess_git import EMPTY_TREE, Git
 
@@ -168,10 +168,8 @@ def _get_subtree_id(entry: tuple[bytes, str] | None) -> str | None:
 
 def resolve_head_commit(repository: Repository) -> str:
     """Return the commit at the user's HEAD. Raise `not_found` if there is none yet."""
-    commit = read_head_commit(repository)
-    if commit is None:
-        args = ("rev-parse", "--verify", "--quiet", "HEAD^{commit}")
-        commit = Git(repository.git_dir).run_text(*args, ok_statuses=(0, 1, 128))
+    args = ("rev-parse", "--verify", "--quiet", "HEAD^{commit}")
+    commit = Git(repository.git_dir).run_text(*args, ok_statuses=(0, 1, 128))
     if not commit:
         raise WaggleError(
             "not_found",

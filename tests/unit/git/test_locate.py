@@ -11,7 +11,7 @@ import pytest
 
 from waggle.commands.device.init import initialize_store
 from waggle.errors import WaggleError
-from waggle.git.locate import Repository, find_repository, read_head_commit
+from waggle.git.locate import Repository, find_repository
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -146,32 +146,3 @@ def test_unsafe_file_system_is_rejected(world: World, monkeypatch: pytest.Monkey
         initialize_store(world.create_repository(), world.runtime)
     assert caught.value.code == "environment"
     assert "nfs4" in caught.value.message
-
-
-HEADS = {
-    "no commit": (),
-    "a branch": (("commit", "-q", "--allow-empty", "-m", "one"),),
-    "a packed branch": (("commit", "-q", "--allow-empty", "-m", "one"), ("pack-refs", "--all")),
-    "a commit": (("commit", "-q", "--allow-empty", "-m", "one"), ("checkout", "-q", "--detach")),
-    "a name for a branch": (
-        ("commit", "-q", "--allow-empty", "-m", "one"),
-        ("branch", "branch-with-a-name-of-23"),
-        ("symbolic-ref", "refs/heads/link", "refs/heads/branch-with-a-name-of-23"),
-        ("symbolic-ref", "HEAD", "refs/heads/link"),
-    ),
-}
-
-
-@pytest.mark.parametrize("name", HEADS)
-def test_read_head_commit_agrees_with_git(world: World, tmp_path: Path, name: str) -> None:
-    world.git(tmp_path, "init", "-q", "here")
-    work_tree = tmp_path / "here"
-    for args in HEADS[name]:
-        world.git(work_tree, *args)
-    argv = ["git", "rev-parse", "--verify", "--quiet", "HEAD^{commit}"]
-    git_output = subprocess.run(
-        argv, cwd=work_tree, check=False, capture_output=True, text=True
-    ).stdout
-    head_commit = read_head_commit(find_repository(str(work_tree), {}))
-    assert head_commit in {git_output.strip(), None}
-    assert (head_commit is None) == (name in {"a commit", "a name for a branch"})

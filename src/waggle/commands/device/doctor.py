@@ -288,7 +288,7 @@ def _diagnose_remote_sync(context: Context, remote_names: tuple[str, ...]) -> Di
         archives = load_mirror(space.store_dir, remote, space.name).get_refs_under(
             remote.get_archive_dir(space.name)
         )
-        archived = ArchiveReader(space.objects, space.store_dir).read_logs(archives)
+        archived = ArchiveReader(space.objects).read_logs(archives)
         own_tip = {**archived, **remote_tips}.get(space.journal.replica)
         yield _diagnose_own_log_on_remote(space, remote, own_tip)
     withheld = summarize_withheld(space.objects, list_withheld_commits(space.objects, space.name))

@@ -22,7 +22,6 @@ from waggle.commands.operation import (
 )
 from waggle.commands.tasks import output
 from waggle.errors import WaggleError
-from waggle.git.locate import read_head_commit
 from waggle.ledger import task_locks
 from waggle.log.entry import Body
 from waggle.log.line import validate_name
@@ -50,6 +49,7 @@ from waggle.state.tasks import (
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.worktree import commits
 
 WorkOpt = Annotated[
     tuple[str, ...],
@@ -111,11 +111,6 @@ class TaskAdded(Model, frozen=True, kw_only=True):
 
 def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
     """Return a task's base commit, or None in a repository without commits."""
-    tip = None if revision else read_head_commit(context.cwd_repository)
-    if tip is not None:
-        return tip or None
-    from waggle.worktree import commits  # imported lazily: most tasks do not need git
-
     if revision:
         return commits.resolve_and_fetch_revision(
             context.repository, context.cwd_repository, revision

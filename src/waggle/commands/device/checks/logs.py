@@ -56,7 +56,7 @@ def check_ref(device: DeviceState) -> Diagnoses:
     for space in device.spaces:
         refs = device.objects.refs.list_refs(f"{LOG_REFS}/{space}/")
         tips = device.list_verified_log_tips(space)
-        archives = ArchiveReader(device.objects, os.path.dirname(device.journal.path))
+        archives = ArchiveReader(device.objects)
         archived = archives.read_local_logs(space)
         tip_counts = Counter(replica for replica, _, _ in tips)
         forked = {replica for replica, count in tip_counts.items() if count > 1}
