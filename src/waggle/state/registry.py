@@ -13,7 +13,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
         16,
-        "cddabd71",
+        "cf78be6a",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),
