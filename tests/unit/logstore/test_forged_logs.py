@@ -541,11 +541,9 @@ def test_discovery_reads_only_new_segments(world: World, space: LocalSpace) -> N
     read: list[str] = []
 
     class RecordingReader(SegmentReader):
-        def read_segment(
-            self, oid: str, space: str, replica: str, commit: bytes | None = None
-        ) -> Segment:
+        def read_segment(self, oid: str, space: str, replica: str) -> Segment:
             read.append(oid)
-            return super().read_segment(oid, space, replica, commit)
+            return super().read_segment(oid, space, replica)
 
     forger.set_ref(third)
     assert advance_tips_from_local_refs(space.journal, RecordingReader(space.objects), "main") == []
