@@ -19,8 +19,8 @@ from urllib.parse import quote
 from msgspec import Struct
 
 from waggle import system
-from waggle.commands.context import Context
-from waggle.commands.operation import AnyOperation, RaceAccess, Tool, load_command
+from waggle.commands.context import Context, Executable, RaceAccess
+from waggle.commands.operation import Tool, load_command
 from waggle.commands.race.broker_launcher import get_viewed_marker_path
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -240,7 +240,7 @@ class BrokerContext(Context):
         run = Worktree(run_dir=os.path.dirname(self.sandboxed_agent.tree), base=base)
         return capture.snapshot_work_tree(self.repository, base, run)
 
-    def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each command has its own types
+    def execute(self, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - each command has its own types
         """Run a command if a sandboxed agent is allowed to."""
         self._require_own_identity_and_space()
         if operation.in_race is None:
@@ -275,7 +275,7 @@ class BrokerContext(Context):
 
     def _execute_with_view_filter(
         self,
-        operation: AnyOperation,
+        operation: Executable,
         request: Any,  # noqa: ANN401
         *,
         filtered: bool,

@@ -6,7 +6,7 @@ import math
 import os
 from collections.abc import Callable, Coroutine, Mapping
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
 from waggle.commands.idempotency import (
     digest_request,
@@ -43,11 +43,18 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
     from waggle.agents.events import Event, EventName
-    from waggle.commands.operation import AnyOperation
     from waggle.state.tasks import Task
 
 B = TypeVar("B", bound=Body)
 R = TypeVar("R")
+ProgressStyle = Literal["nothing", "progress", "events", "race"]
+"""What is displayed while a command runs."""
+RaceAccess = Literal["freely", "its task", "own tasks", "results"]
+"""What an agent in a race may do with a command.
+
+`freely`: anything. `its task`: work only on the race's task. `own tasks`: write only to tasks that
+it added. `results`: anything, once its own candidate is final.
+"""
 DEFAULT_SPACE = "main"
 """The space used when none is specified."""
 TEXT_FILE_BYTES_MAX = 1024 * 1024
@@ -81,6 +88,19 @@ def get_worktrees_dir(environ: Mapping[str, str]) -> str:
     cache = environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache")
     configured = environ.get("WAGGLE_WORKTREES")
     return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
+
+
+class Executable(Protocol):
+    """The part of a command that a context needs. `operation.Operation` implements it."""
+
+    name: str
+    writes: bool
+    progress_style: ProgressStyle
+    in_race: RaceAccess | None
+    race_refusal: str
+
+    def run(self, context: Context, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
+        """Call the command's function with the fields of `request`."""
 
 
 class Context:
@@ -144,7 +164,7 @@ class Context:
         """Use a space that is already open, and leave it open afterwards."""
         self._space, self._space_is_borrowed = space, True
 
-    def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
+    def execute(self, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
         """Run a command. All interfaces use this, so that a restricted context can refuse it.
 
         Raises the command's errors, and `invalid` if the idempotency key was used for another

@@ -34,7 +34,7 @@ from typing import (
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.commands.context import Context
+from waggle.commands.context import Context, ProgressStyle, RaceAccess
 from waggle.commands.registry import OPERATIONS
 
 P = ParamSpec("P")
@@ -47,14 +47,6 @@ wait for everything that a session has seen. `strong` commands exclude all other
 """
 OutputStyle = Literal["fitted", "as it is", "diff"]
 """How output is printed: fitted to the terminal, verbatim for programs, or like `git diff`."""
-ProgressStyle = Literal["nothing", "progress", "events", "race"]
-"""What is displayed while a command runs."""
-RaceAccess = Literal["freely", "its task", "own tasks", "results"]
-"""What an agent in a race may do with a command.
-
-`freely`: anything. `its task`: work only on the race's task. `own tasks`: write only to tasks that
-it added. `results`: anything, once its own candidate is final.
-"""
 NUMBER_MAX = 2**53
 """The limit for integers: JSON is exact up to here, and SQLite accepts none beyond 2**63."""
 
