@@ -9,11 +9,10 @@ from typing import Any
 
 from waggle.agents.events import Event
 from waggle.agents.races.race import Race
+from waggle.agents.races.race_status import select_runs
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
-from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id
 
 DEFAULT_JOBS_MAX = 8
@@ -26,12 +25,6 @@ RunAsync = Callable[[Coroutine[Any, Any, list[str]]], list[str]]
 def get_race_dir(worktrees_dir: str, space: LocalSpace, task: Task) -> str:
     """Return the directory that holds the worktrees of a race's runs."""
     return os.path.join(worktrees_dir, space.replica[:12], task.id[:16])
-
-
-def select_runs(space: LocalSpace, task: Task, slots: Collection[int]) -> list[Run]:
-    """Return this replica's runs of `task` in `slots`, or all of them if `slots` is empty."""
-    runs = list_runs(space.refresh_view(), task.id, space.replica)
-    return [run for run in runs if not slots or run.slot in slots]
 
 
 def choose_job_count(space: LocalSpace, task: Task, slots: Collection[int]) -> int:
@@ -52,7 +45,7 @@ def execute_race(race: Race, run_async: RunAsync) -> list[str]:
                     event="planned", task=task.id, slot=run.slot, agent=run.name, status=run.status
                 )
             )
-        return run_async(_run_until_signal(race))
+        return run_async(race.run())
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         race.space.commit_journal()
         raise WaggleError(
@@ -61,10 +54,3 @@ def execute_race(race: Race, run_async: RunAsync) -> list[str]:
             f"Resume it with `waggle race --resume --task {shorten_id(task.id)}`, or inspect it "
             f"with `waggle show {shorten_id(task.id)}`.",
         ) from error
-
-
-async def _run_until_signal(race: Race) -> list[str]:
-    """Run a race. A termination signal or a closed terminal stops it like Ctrl-C."""
-    future = asyncio.ensure_future(race.run())
-    with schedule_on_signal(get_termination_signals(), future.cancel):
-        return await future

@@ -11,27 +11,31 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable, Collection
-from typing import Any
 
 import msgspec
 
 from waggle.agents.clients import clients
 from waggle.agents.events import Event, EventName
 from waggle.agents.races import feedback, stop_requests
-from waggle.agents.races.race_status import IN_PROGRESS_MARKER, list_untested_candidates, lock_race
+from waggle.agents.races.race_status import (
+    IN_PROGRESS_MARKER,
+    list_untested_candidates,
+    select_runs,
+    was_race_interrupted,
+)
 from waggle.agents.reviews import judging
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
-from waggle.agents.runs.submission import Publish
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
 from waggle.sandbox.service_spec import ServiceError
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_runs
+from waggle.state.runs import Run
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner import baselines, differential, runner
 from waggle.testrunner.baseline_check import check_baseline
@@ -41,7 +45,6 @@ from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.untested import describe_untested_parts
-from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_test_names, shorten_id
@@ -92,8 +95,6 @@ class Race:
         self.hidden_tests = hidden_tests
         self.only_slots: Collection[int] = ()
         """The slots of the runs to execute. If empty, all runs are executed."""
-        self.publish: Callable[[Run], Publish] | None = None
-        """Returns the function that tests and publishes a run's candidate, if the race does not."""
         self.log_dir = space.get_run_path(task.id)
         self.unfinished: list[WaggleError] = []
         """The errors that kept runs from finishing. They do not affect the other runs."""
@@ -130,24 +131,13 @@ class Race:
         setup fails and `environment` if the tests cannot run here; in both cases no agent has
         started.
         """
-        with lock_race(self.space, self.task.id):
-            marker_path = self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER)
-            was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
-            await asyncio.to_thread(write_private_file, marker_path, "")
-            # Discard requests that were meant for an earlier race.
-            stop_requests.pop_pending_requests(self.space, self.task.id)
-            request_task = asyncio.create_task(
-                self._serve_stop_and_start_requests(asyncio.current_task())
-            )
-            try:
-                before = await self._snapshot_repository()
-                await self._run_all()
-            finally:
-                request_task.cancel()
-                await asyncio.wait({request_task})
-            if not (self.only_slots and was_killed):  # otherwise other runs may still be incomplete
-                os.remove(marker_path)
+        was_killed = was_race_interrupted(self.space, self.task.id)
+        async with stop_requests.hold_race(self.space, self.task.id, self._handle_request):
+            before = await self._snapshot_repository()
+            await self._run_all()
             after = await self._snapshot_repository()
+            if not (self.only_slots and was_killed):  # otherwise other runs may still be incomplete
+                os.remove(self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER))
             self.space.commit_journal()
             return change_monitor.describe_changes(before, after) if before and after else []
 
@@ -155,8 +145,7 @@ class Race:
         await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
-        if self.publish is None:  # otherwise the caller has prepared the environment
-            self.test_env = await self._prepare_base_environment()
+        self.test_env = await self._prepare_base_environment()
         if len(self.task.body.tests) == 1:
             directory = os.path.join(self.options.directory, "shared")
             self.test_env = await runner.add_shared_checkout(
@@ -171,9 +160,8 @@ class Race:
         login_task = asyncio.create_task(self._logins.sync_periodically(finished))
         try:
             async with asyncio.TaskGroup() as self._group:
-                for run in list_runs(self.space.refresh_view(), self.task.id, self.space.replica):
-                    if not self.only_slots or run.slot in self.only_slots:
-                        self._schedule_run(run)
+                for run in select_runs(self.space, self.task, self.only_slots):
+                    self._schedule_run(run)
             await self._baseline_task
             await self._cross_test_tied_candidates()
         finally:
@@ -218,9 +206,8 @@ class Race:
         """
         space, body, suite = self.space, self.task.body, self._suite
         base, logs = body.base or "", f"{self.log_dir}/base"
-        if self.publish is None:
-            await suite.require_working_services(base)
-        if self.publish is not None or baselines.load_current_baseline(space, self.task.id):
+        await suite.require_working_services(base)
+        if baselines.load_current_baseline(space, self.task.id):
             return
         if not body.tests:
             baselines.save_baseline(space, self.task.id, [])
@@ -254,27 +241,20 @@ class Race:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
         self._jobs[run.slot] = self._group.create_task(job)
 
-    async def _serve_stop_and_start_requests(self, race: asyncio.Task[Any] | None) -> None:
-        """Handle requests from other processes to stop a run or the race, or to start a new run."""
-        while True:
-            await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
-            for action, slot in stop_requests.pop_pending_requests(self.space, self.task.id):
-                if action == "begin":
-                    self._start_added_run(slot)
-                elif slot == stop_requests.ALL_RUNS and race is not None:
-                    race.cancel()
-                elif slot in self._attempts:
-                    await self._attempts[slot].stop()
-                else:
-                    self._stop_waiting_run(slot)
+    async def _handle_request(self, action: str, slot: int) -> None:
+        """Start or stop the run in `slot`, as another process has asked."""
+        if action == "begin":
+            self._start_added_run(slot)
+        elif slot in self._attempts:
+            await self._attempts[slot].stop()
+        else:
+            self._stop_waiting_run(slot)
 
     def _find_waiting_run(self, slot: int) -> Run | None:
         """Return the run in `slot` if its agent has work left and other jobs are still active."""
-        local_runs = list_runs(self.space.refresh_view(), self.task.id, self.space.replica)
         is_open = any(not job.done() for job in self._jobs.values())
-        return next(
-            (run for run in local_runs if is_open and run.slot == slot and run.is_pending), None
-        )
+        runs = select_runs(self.space, self.task, [slot])
+        return next((run for run in runs if is_open and run.is_pending), None)
 
     def _start_added_run(self, slot: int) -> None:
         """Start a run that was planned after the race began, unless `only_slots` is set."""
@@ -296,14 +276,11 @@ class Race:
         try:
             await self._run_agent_and_tests(run, is_stopped=is_stopped)
         except WaggleError as error:
-            self._record_unfinished(run, error)
-
-    def _record_unfinished(self, run: Run, error: WaggleError) -> None:
-        self.unfinished.append(error)
-        self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
+            self.unfinished.append(error)
+            self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
 
     async def _run_agent_and_tests(self, run: Run, *, is_stopped: bool) -> None:
-        if run.is_resumable_by_race or (self.publish is not None and run.is_pending):
+        if run.is_resumable_by_race:
             async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
                 if not await self._run_attempt(run, is_stopped=is_stopped):
                     return
@@ -313,12 +290,7 @@ class Race:
             async with self._test_semaphore, self._job_semaphore:
                 await self._test_candidate(run, candidate, commit)
         author = f"{self.space.replica}/{run.name}"
-        if (
-            not self.task.body.tests
-            and not hidden_count
-            and self.publish is None
-            and run.base is None
-        ):
+        if not self.task.body.tests and not hidden_count and run.base is None:
             for candidate, commit in candidates.list_author_commits(
                 self.space.refresh_view(), self.task.id, author
             ):
@@ -341,7 +313,6 @@ class Race:
             run_context,
             self.on_event,
             prompt,
-            publish=self.publish and self.publish(run),
             earlier=earlier,
         )
         attempt.is_stopped = is_stopped
@@ -359,32 +330,13 @@ class Race:
                     await asyncio.to_thread(run_dirs.remove_run_dir, attempt.directory)
                 return False
             await attempt.execute(tree)
-            self._explain_crash(run, attempt)
+            explain_crash(attempt)
         finally:
             del self._attempts[run.slot]
         self.kept_dirs.pop(attempt.directory, None)
         if attempt.keep_reason is not None:
             self.kept_dirs[attempt.directory] = attempt.keep_reason
         return True
-
-    def _explain_crash(self, run: Run, attempt: AttemptRunner) -> None:
-        """Name what the sandbox withheld, if a custom command crashed and complained about it."""
-        if not os.path.exists(attempt.log_path):  # the agent could not be started
-            return
-        runs = list_runs(self.space.refresh_view(), self.task.id, self.space.replica)
-        has_crashed = any(item.slot == run.slot and item.status == "crashed" for item in runs)
-        if not has_crashed or attempt.command.client:
-            return
-        suspects = withheld.find_suspects(
-            self.test_env.sandbox, "", read_last_lines(attempt.log_path)
-        )
-        is_passed = clients.build_api_key_filter(attempt.command)
-        if causes := [
-            item
-            for item in suspects
-            if item.is_cause and not is_passed(item.option.removeprefix("--env "))
-        ]:
-            self._emit("warning", run, message=". ".join(withheld.format_withheld(causes)))
 
     async def _migrate_legacy_run_dir(self, run: Run, attempt: AttemptRunner) -> None:
         """Take over a run directory that a killed race of an earlier version left behind."""
@@ -465,7 +417,7 @@ class Race:
 
     async def _cross_test_tied_candidates(self) -> None:
         body = self.task.body
-        if self.publish is not None or not body.tests:
+        if not body.tests:
             return
         test_plan = TestPlan(
             base=body.base or "",
@@ -495,21 +447,46 @@ class Race:
 
         Do nothing if any run is unfinished.
         """
-        if not self.unfinished and os.path.isdir(self.options.directory):
-            entries = [entry.path for entry in os.scandir(self.options.directory)]
-            kept_paths = {
-                path
-                for path in entries
-                if path in self.kept_dirs or uncaptured_files.read_uncaptured_work(path)
-            }
-            for path in entries:
-                if path not in kept_paths and not os.path.basename(path).startswith("set-up"):
-                    legacy_layout.remove_path(self.space.repository, path)
-            if not kept_paths:
-                run_dirs.remove_run_dir(self.options.directory)
+        if not self.unfinished:
+            remove_saved_run_dirs(self.space.repository, self.options.directory, self.kept_dirs)
 
     def _emit(self, event: EventName, run: Run | None = None, **fields: str | int | None) -> None:
         """Emit a progress event for the whole race or for one run."""
         if run is not None:
             fields |= {"slot": run.slot, "agent": run.name}
         self.on_event(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
+
+
+def explain_crash(attempt: AttemptRunner) -> None:
+    """Name what the sandbox withheld, if a custom command crashed and complained about it."""
+    (run,) = select_runs(attempt.space, attempt.task, [attempt.run.slot])
+    has_started = os.path.exists(attempt.log_path)
+    if not has_started or run.status != "crashed" or attempt.command.client:
+        return
+    sandbox = attempt.run_context.test_env.sandbox
+    suspects = withheld.find_suspects(sandbox, "", read_last_lines(attempt.log_path))
+    is_passed = clients.build_api_key_filter(attempt.command)
+    if causes := [
+        item
+        for item in suspects
+        if item.is_cause and not is_passed(item.option.removeprefix("--env "))
+    ]:
+        message = ". ".join(withheld.format_withheld(causes))
+        attempt.on_event(
+            Event(event="warning", task=run.task, slot=run.slot, agent=run.name, message=message)
+        )
+
+
+def remove_saved_run_dirs(repository: Repository, directory: str, kept: Collection[str]) -> None:
+    """Remove the run directories in `directory`, except for `kept` and those with unsaved work."""
+    if not os.path.isdir(directory):
+        return
+    entries = [entry.path for entry in os.scandir(directory)]
+    kept_paths = {
+        path for path in entries if path in kept or uncaptured_files.read_uncaptured_work(path)
+    }
+    for path in entries:
+        if path not in kept_paths and not os.path.basename(path).startswith("set-up"):
+            legacy_layout.remove_path(repository, path)
+    if not kept_paths:
+        run_dirs.remove_run_dir(directory)

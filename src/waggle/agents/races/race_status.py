@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from waggle.errors import WaggleError
 from waggle.ranking import candidates, checks
@@ -66,6 +66,12 @@ def list_running_races(space: LocalSpace) -> list[Task]:
         for task in list_tasks_by_id(db, list_planned_tasks(db, space.replica))
         if is_race_running(space, task.id)
     ]
+
+
+def select_runs(space: LocalSpace, task: Task, slots: Collection[int]) -> list[Run]:
+    """Return this replica's runs of `task` in `slots`, or all of them if `slots` is empty."""
+    runs = list_runs(space.refresh_view(), task.id, space.replica)
+    return [run for run in runs if not slots or run.slot in slots]
 
 
 def list_untested_candidates(

@@ -6,14 +6,18 @@ before it starts anything.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import glob
 import os
 import re
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Literal
 
+from waggle.agents.races.race_status import IN_PROGRESS_MARKER, lock_race
 from waggle.space import LocalSpace
 from waggle.utils.files import write_private_file
+from waggle.utils.process import get_termination_signals, schedule_on_signal
 
 POLL_INTERVAL_S = 0.2
 """How often a race checks for requests."""
@@ -47,3 +51,37 @@ def pop_pending_requests(space: LocalSpace, task: str) -> list[tuple[str, int]]:
                 os.remove(request_path)
                 requests.append((match[1], int(match[2])))
     return requests
+
+
+@contextlib.asynccontextmanager
+async def hold_race(
+    space: LocalSpace, task: str, handle_request: Callable[[str, int], Awaitable[None]]
+) -> AsyncIterator[None]:
+    """Lock the race of `task`, mark it as in progress and serve its requests. Raise `busy`.
+
+    `waggle stop`, a termination signal and a closed terminal cancel the caller like Ctrl-C.
+    `handle_request` receives the requests about one run. The caller removes the marker.
+    """
+    caller = asyncio.current_task()
+    assert caller is not None  # noqa: S101 - this runs inside an event loop
+
+    async def serve_requests() -> None:
+        while True:
+            await asyncio.sleep(POLL_INTERVAL_S)
+            for action, slot in pop_pending_requests(space, task):
+                if slot == ALL_RUNS:
+                    caller.cancel()
+                else:
+                    await handle_request(action, slot)
+
+    with schedule_on_signal(get_termination_signals(), caller.cancel), lock_race(space, task):
+        await asyncio.to_thread(
+            write_private_file, space.get_run_path(task, IN_PROGRESS_MARKER), ""
+        )
+        pop_pending_requests(space, task)  # They were meant for an earlier race.
+        server = asyncio.create_task(serve_requests())
+        try:
+            yield
+        finally:
+            server.cancel()
+            await asyncio.wait({server})

@@ -105,7 +105,14 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
     )
-    if previous is not None and previous[1] == tree:
+    # What an agent has published by itself lacks the worker's verdict, so it is superseded.
+    if (
+        previous is not None
+        and previous[1] == tree
+        and (
+            worker_report is None or candidates.get_origin(space.refresh_view(), previous[0]).worked
+        )
+    ):
         return None
     diff = commits.build_contextless_diff(repository, base, commit)
     body = Candidate(

@@ -1,32 +1,33 @@
-"""Turns a command's context and options into the arguments of `agents.orchestration`.
+"""Turns a command's context and options into the arguments of `races.orchestration`.
 
 The commands `race`, `remark` and `answer` all start their agents through this module.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.races import orchestration
+from waggle.agents.races import orchestration, race_status, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.runs.run_context import RunOptions
-from waggle.agents.runs.submission import Publish
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.request import RaceRequest, merge_saved_request
 from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
+from waggle.errors import WaggleError
 from waggle.sandbox.backend import describe_isolation
-from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.text import shorten_id
 from waggle.workqueue.settings.test_config import TestConfig, TestOptions
 
 
@@ -65,21 +66,28 @@ def build_race_environment(
     )
 
 
+def announce_runs(context: Context, task: Task, test_env: TestEnvironment) -> None:
+    """Report weak isolation and the web UI's link, and log the events of `task` from now on."""
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    if not test_env.sandbox.capabilities.hides_files:
+        context.emit("warning", describe_isolation(test_env.sandbox), task.id)
+    context.emit_web_link(task.id)
+    context.on_event = wrap_with_event_log(context.space, context.on_event)
+
+
 def run_race(
     context: Context,
     task: Task,
     request: RaceRequest,
     environment: RaceEnvironment,
     only: Collection[int] = (),
-    publish: Callable[[Run], Publish] | None = None,
 ) -> tuple[Race, list[str]]:
     """Run a race's unfinished runs, or `only` some; return it and the repository's changes.
 
-    `publish` is passed on to `Race`. Raises `interrupted` if the race is stopped.
+    Raises `interrupted` if the race is stopped.
     """
     space = context.space
     config, test_env = environment.config, environment.test_env
-    os.makedirs(space.get_run_path(task.id), exist_ok=True)
     options = RunOptions(
         directory=orchestration.get_race_dir(context.worktrees_dir, space, task),
         jobs=request.jobs or orchestration.choose_job_count(space, task, only),
@@ -95,10 +103,7 @@ def run_race(
         setup=task.body.setup or config.settings.setup,
         report_globs=task.body.results,
     )
-    if not test_env.sandbox.capabilities.hides_files:
-        context.emit("warning", describe_isolation(test_env.sandbox), task.id)
-    context.emit_web_link(task.id)
-    context.on_event = wrap_with_event_log(space, context.on_event)
+    announce_runs(context, task, test_env)
     with contextlib.closing(BrokerLauncher(context, task.id)) as broker:
         race = Race(
             space,
@@ -110,7 +115,7 @@ def run_race(
             context.on_event,
             environment.hidden_tests,
         )
-        race.only_slots, race.publish = only, publish
+        race.only_slots = only
         return race, orchestration.execute_race(race, context.run_async)
 
 
@@ -121,3 +126,36 @@ def run_race_slots(context: Context, task: Task, slots: Collection[int]) -> None
     environment = build_race_environment(context, config, request, task.id)
     race, _ = run_race(context, task, request, environment, slots)
     race.remove_run_dirs()
+
+
+def try_run_in_active_race(context: Context, task: Task, slot: int) -> bool:
+    """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
+    space = context.space
+    if not race_status.is_race_running(space, task.id):
+        return False
+    stop_requests.write_request_file(space, task.id, "begin", slot)
+    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
+    try:
+        return context.run_async(_wait_for_run(context, task, slot))
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
+        name = race_status.select_runs(space, task, [slot])[0].name
+        raise WaggleError(
+            "interrupted",
+            f"stopped waiting, but {name} is still running",
+            f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
+            f"stop {shorten_id(task.id)} --agent {name}`.",
+        ) from error
+
+
+async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
+    """Return True once the run has ended and is tested, or False if the race ends first."""
+    space = context.space
+    while True:
+        # Check this first, because the race may end meanwhile.
+        is_over = not race_status.is_race_running(space, task.id)
+        (run,) = race_status.select_runs(space, task, [slot])
+        if not run.is_pending and not race_status.list_untested_candidates(space, task, run):
+            return True
+        if is_over:
+            return False
+        await asyncio.sleep(stop_requests.POLL_INTERVAL_S)

@@ -8,19 +8,16 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.agents.clients import clients
-from waggle.agents.races import race_status, resume, run_planning
-from waggle.agents.runs.attempt import build_agent_identity
+from waggle.agents.races import resume, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
-from waggle.commands.race.launch import run_race_slots
+from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.worker.remark import _try_run_in_active_race
 from waggle.commands.worker.single_run import run_single_attempt
 from waggle.errors import EXIT_FAILED, WaggleError
-from waggle.space import Draft
 from waggle.state.agent_questions import (
     ANSWER_CHARS_MAX,
     AgentQuestion,
@@ -29,7 +26,7 @@ from waggle.state.agent_questions import (
     list_questions,
 )
 from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunEnd, RunPlan, RunStatus, list_runs, list_worker_runs
+from waggle.state.runs import Run, RunPlan, RunStatus, list_runs, list_worker_runs
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import (
@@ -240,7 +237,7 @@ def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
     remaining = [
         run.slot
         for run in waiting
-        if run.is_resumable_by_race and not _try_run_in_active_race(context, task, run.slot)
+        if run.is_resumable_by_race and not try_run_in_active_race(context, task, run.slot)
     ]
     if remaining:
         run_race_slots(context, task, remaining)
@@ -251,15 +248,7 @@ def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
     space = context.space
     first_run, _ = resume.list_questions_leading_to_run(space, run)[0]
     remarks = list_comments_for_run(space.refresh_view(), task.id, space.replica, first_run.slot)
-    try:
-        run_single_attempt(context, task, remarks[0].candidate, run.slot)
-    finally:
-        (run,) = _list_runs(context, task, [run.slot])
-        if run.status is None and not race_status.is_race_running(
-            space, task.id
-        ):  # nothing would resume it
-            end = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
-            space.append(Draft(body=end), build_agent_identity(run, None))
+    run_single_attempt(context, task, remarks[0].candidate, run.slot)
 
 
 def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -11,10 +10,10 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.agents.clients import clients
-from waggle.agents.races import feedback, race_status, run_planning, stop_requests
+from waggle.agents.races import feedback, race_status, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
-from waggle.commands.race.launch import run_race_slots
+from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
 from waggle.commands.results.output import CandidateShape
@@ -28,7 +27,7 @@ from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.state.remarks import Remark, list_comments_for_run
-from waggle.state.runs import Run, RunPlan, RunStatus, list_runs
+from waggle.state.runs import RunPlan, RunStatus
 from waggle.state.tasks import Task
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
@@ -147,16 +146,13 @@ def remark(
     spec = _resolve_revising_agent(context, task, candidate_id, agent)
     comments = _build_review_comments(context, task, candidate_id, origin, text, at)
     if origin.worked or not race_status.is_race_running(context.space, task.id):
-        with race_status.lock_race(
-            context.space, task.id
-        ):  # ensures that none of these runs is active
-            end_abandoned_runs(context, task)
+        end_abandoned_runs(context, task)
     slot = _record_comments_and_plan_run(
         context, comments, run_planning.build_next_run_plan(context.space, task.id, spec), origin
     )
     if origin.worked:
         run_single_attempt(context, task, candidate_id, slot)
-    elif not _try_run_in_active_race(context, task, slot):
+    elif not try_run_in_active_race(context, task, slot):
         run_race_slots(context, task, (slot,))
     return _build_revision_result(context, task, candidate_id, slot)
 
@@ -279,52 +275,6 @@ def _record_comments_and_plan_run(
     return plan.slot
 
 
-# --- joining a running race ----------------------------------------------------------------------
-
-
-def _try_run_in_active_race(context: Context, task: Task, slot: int) -> bool:
-    """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
-    space = context.space
-    if not race_status.is_race_running(space, task.id):
-        return False
-    stop_requests.write_request_file(space, task.id, "begin", slot)
-    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
-    try:
-        return context.run_async(_wait_for_run(context, task, slot))
-    except (KeyboardInterrupt, asyncio.CancelledError) as error:
-        name = next(
-            run.name
-            for run in list_runs(space.refresh_view(), task.id, space.replica)
-            if run.slot == slot
-        )
-        raise WaggleError(
-            "interrupted",
-            f"stopped waiting, but {name} is still running",
-            f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
-            f"stop {shorten_id(task.id)} --agent {name}`.",
-        ) from error
-
-
-async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
-    """Return True once the run has ended and is tested, or False if the race ends first."""
-    space = context.space
-    while True:
-        is_over = not race_status.is_race_running(
-            space, task.id
-        )  # check first: it may end meanwhile
-        run = _get_run(context, task, slot)
-        if not run.is_pending and not race_status.list_untested_candidates(space, task, run):
-            return True
-        if is_over:
-            return False
-        await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
-
-
-def _get_run(context: Context, task: Task, slot: int) -> Run:
-    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
-    return next(run for run in local_runs if run.slot == slot)
-
-
 # --- the outcome ---------------------------------------------------------------------------------
 
 
@@ -332,7 +282,7 @@ def _build_revision_result(
     context: Context, task: Task, candidate_id: str, slot: int
 ) -> RevisionResult:
     space, repository = context.space, context.repository
-    run = _get_run(context, task, slot)
+    (run,) = race_status.select_runs(space, task, [slot])
     ballot = leaderboard.load_ballot(space, task.id)
     old, new = (
         ballot.get_candidate(candidate_id),

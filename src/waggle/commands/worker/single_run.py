@@ -1,21 +1,28 @@
-"""Run one agent as a worker would, so that its candidate can join the integration branch."""
+"""Run one agent as a worker would, so that its candidate can join the integration branch.
+
+The run holds the lock of the task's race, so that `waggle stop` and `waggle status` find it.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 
-from msgspec.structs import replace
-
+from waggle.agents.events import Event
+from waggle.agents.races import feedback, race_status, stop_requests
 from waggle.agents.races.orchestration import get_race_dir
-from waggle.agents.races.race_status import IN_PROGRESS_MARKER
-from waggle.agents.runs.attempt import build_agent_identity
-from waggle.agents.runs.submission import Publish
+from waggle.agents.races.race import explain_crash, remove_saved_run_dirs
+from waggle.agents.runs.attempt import AttemptRunner, build_agent_identity
+from waggle.agents.runs.client_sandbox import create_login_manager
+from waggle.agents.runs.run_context import RunContext, RunOptions
+from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
-from waggle.commands.race.launch import RaceEnvironment, build_race_environment, run_race
-from waggle.commands.race.request import RaceRequest
+from waggle.commands.race.broker_launcher import BrokerLauncher
+from waggle.commands.race.launch import announce_runs
 from waggle.commands.test_config import (
+    build_environment,
     load_queue_settings,
     resolve_test_config,
     reuse_saved_options,
@@ -25,11 +32,12 @@ from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.tasks import Task
+from waggle.testrunner.differential import rerun_answered_questions
+from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.test_config import TestConfig
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, ReviewPolicy
 
 
@@ -39,24 +47,65 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
     Raise `environment` if the tests cannot run on this machine, and `interrupted` if the run is
     stopped.
     """
+    (run,) = race_status.select_runs(context.space, task, [slot])
     try:
-        _execute_attempt(context, task, previous_candidate, slot)
-    except WaggleError as error:
-        if error.code != "interrupted":
-            raise
+        if run.is_pending:  # otherwise an idempotency key was repeated
+            _prepare_and_execute(context, task, run, previous_candidate)
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
         raise WaggleError(
             "interrupted",
             "the agent was stopped; the previous candidate is unchanged",
             "Run the command again to restart the agent.",
         ) from error
     finally:
-        end_abandoned_runs(context, task)
-        with contextlib.suppress(FileNotFoundError):  # it exists only if the run was stopped
-            os.remove(context.space.get_run_path(task.id, IN_PROGRESS_MARKER))
+        (run,) = race_status.select_runs(context.space, task, [slot])
+        if run.status is None and not race_status.is_race_running(context.space, task.id):
+            _record_stop(context, run)
+        context.space.commit_journal()
 
 
-def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
-    tests, config = _load_queue_tests(context, task)
+def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
+    space = context.space
+    settings, onto = load_queue_settings(context)
+    config = resolve_test_config(
+        context, reuse_saved_options(context, settings), onto, detect_in=""
+    )
+    base_env = build_environment(context, config, task=task.id)
+    allow_list.announce_allow_list(context, base_env.sandbox)
+    options = RunOptions(
+        directory=get_race_dir(context.worktrees_dir, space, task),
+        jobs=1,
+        timeout_s=config.agent_timeout_s,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    tests = build_tests(context, base_env, config.settings, options.directory)
+    context.run_async(tests.establish_baseline(onto))
+    previous = load_queue_state(space, tests.branch_commands).candidates[previous_candidate]
+    test_env = context.run_async(tests.runner.environments.prepare(previous.commit))
+    announce_runs(context, task, test_env)
+    context.on_event(
+        Event(event="planned", task=task.id, slot=run.slot, agent=run.name, status=run.status)
+    )
+    prompt, earlier = feedback.build_prompt_and_earlier_work(space, task, run)
+    with contextlib.closing(BrokerLauncher(context, task.id)) as brokers:
+        attempt = AttemptRunner(
+            space,
+            task,
+            run,
+            options,
+            RunContext(test_env=test_env, brokers=brokers, logins=create_login_manager(test_env)),
+            context.on_event,
+            prompt,
+            publish=_build_delivery(context, task, run, previous, tests).publish,
+            earlier=earlier,
+        )
+        context.run_async(_execute_with_lock(attempt))
+
+
+def _build_delivery(
+    context: Context, task: Task, run: Run, previous: QueuedCandidate, tests: QueueTests
+) -> Delivery:
+    """Return a worker's delivery for `run`, with the dependencies and message of `previous`."""
     review = policy.read_policy(context.repository, tests.onto).policy
     delivery_context = DeliveryContext(
         space=context.space,
@@ -66,55 +115,71 @@ def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot
         listen=context.on_event,
         session=context.environ.get("WAGGLE_SESSION"),
     )
-    previous = load_queue_state(context.space, tests.branch_commands).candidates[previous_candidate]
-    planned = (
-        queue_run
-        for queue_run in list_worker_runs(context.space.refresh_view())
-        if queue_run.candidate == previous_candidate
+    queue_runs = list_worker_runs(context.space.refresh_view())
+    plan = AttemptPlan(
+        task=task.id,
+        agent=run.command,
+        base=run.base or "",
+        based_on=next((item.stood_on for item in queue_runs if item.candidate == previous.id), ()),
+        held_for=previous.held_for,
+        message=previous.message,
     )
-    dependencies = next((queue_run.stood_on for queue_run in planned), ())
-
-    def make_publisher(run: Run) -> Publish:
-        plan = AttemptPlan(
-            task=task.id,
-            agent=run.command,
-            base=run.base or "",
-            based_on=dependencies,
-            held_for=previous.held_for,
-            message=previous.message,
-        )
-        return Delivery(delivery_context, task, run, plan).publish
-
-    test_env = context.run_async(tests.runner.environments.prepare(previous.commit))
-    # The queue's tests judge the candidate, so the race itself runs only the task's setup.
-    config = replace(config, settings=replace(config.settings, setup=None))
-    environment = RaceEnvironment(config=config, test_env=test_env)
-    race, _ = run_race(context, task, RaceRequest(), environment, (slot,), make_publisher)
-    race.remove_run_dirs()
+    return Delivery(delivery_context, task, run, plan)
 
 
-def _load_queue_tests(context: Context, task: Task) -> tuple[QueueTests, TestConfig]:
-    """Return the queue's tests as local workers run them, after a baseline run on the target."""
-    settings, onto = load_queue_settings(context)
-    options = reuse_saved_options(context, settings)
-    config = resolve_test_config(context, options, onto, detect_in="")
-    test_env = build_race_environment(context, config, RaceRequest(), task.id).test_env
-    directory = get_race_dir(context.worktrees_dir, context.space, task)
-    tests = build_tests(context, test_env, config.settings, directory)
-    context.run_async(tests.establish_baseline(onto))
-    return tests, config
+async def _execute_with_lock(attempt: AttemptRunner) -> None:
+    """Execute `attempt` and remove its directory. An error only leaves the run unfinished."""
+    space, task, run = attempt.space, attempt.task, attempt.run
+
+    async def handle_request(action: str, slot: int) -> None:
+        if (action, slot) == ("stop", run.slot):
+            await attempt.stop()
+
+    async with stop_requests.hold_race(space, task.id, handle_request):
+        finished = asyncio.Event()
+        login_task = asyncio.create_task(attempt.run_context.logins.sync_periodically(finished))
+        try:
+            await _execute(attempt)
+        except WaggleError as error:
+            text = f"{error.message}. {error.next_step}"
+            attempt.on_event(
+                Event(event="unfinished", task=task.id, slot=run.slot, agent=run.name, message=text)
+            )
+        finally:
+            finished.set()
+            await asyncio.wait({login_task})
+            os.remove(space.get_run_path(task.id, race_status.IN_PROGRESS_MARKER))
+
+
+async def _execute(attempt: AttemptRunner) -> None:
+    space, run, directory = attempt.space, attempt.run, attempt.options.directory
+    await asyncio.to_thread(clean_up_killed_runs, directory)
+    await attempt.execute(await attempt.get_or_create_worktree())
+    explain_crash(attempt)
+    await rerun_answered_questions(
+        attempt.run_context.test_env,
+        space,
+        attempt.task,
+        f"{space.replica}/{run.name}",
+        os.path.join(directory, f"ask-{run.label}"),
+    )
+    kept = [attempt.directory] if attempt.keep_reason else []
+    remove_saved_run_dirs(space.repository, directory, kept)
 
 
 def end_abandoned_runs(context: Context, task: Task) -> None:
-    """Mark a task's interrupted single runs as stopped, since nothing else will resume them.
-
-    The caller must ensure that none of them is still running.
-    """
+    """Mark a task's killed single runs as stopped. Raise `busy` if one may still be running."""
     space = context.space
-    for run in list_runs(space.refresh_view(), task.id, space.replica):
-        is_abandoned = run.status is None and not run.is_resumable_by_race
-        if is_abandoned and list_comments_for_run(
-            space.refresh_view(), task.id, space.replica, run.slot
-        ):
-            body = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
-            space.append(Draft(body=body), build_agent_identity(run, None))
+    with race_status.lock_race(space, task.id):
+        for run in list_runs(space.refresh_view(), task.id, space.replica):
+            is_abandoned = run.status is None and not run.is_resumable_by_race
+            if is_abandoned and list_comments_for_run(
+                space.refresh_view(), task.id, space.replica, run.slot
+            ):
+                _record_stop(context, run)
+
+
+def _record_stop(context: Context, run: Run) -> None:
+    """End `run`, because neither a race nor a worker resumes it."""
+    body = RunEnd(task=run.task, slot=run.slot, status="stopped", note="it was stopped")
+    context.space.append(Draft(body=body), build_agent_identity(run, None))

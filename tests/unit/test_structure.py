@@ -1,0 +1,73 @@
+"""Checks the source for import cycles and ambiguous class names."""
+
+from __future__ import annotations
+
+import ast
+import graphlib
+import pickle
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cache
+from importlib.util import resolve_name
+from pathlib import Path
+
+import pytest
+
+from waggle import shapes
+
+SOURCE = Path(__file__).resolve().parents[2] / "src"
+FORGE_DRIVERS = "waggle.forge.drivers."
+"""Their response types are named as in each forge's API."""
+
+
+@cache
+def parse_modules() -> dict[str, ast.Module]:
+    """Return every module by its name. A package is called `package.__init__`."""
+    return {
+        ".".join(path.relative_to(SOURCE).with_suffix("").parts): ast.parse(path.read_bytes())
+        for path in SOURCE.glob("waggle/**/*.py")
+    }
+
+
+def iter_imported_modules(module: str) -> Iterator[str]:
+    """Yield the waggle modules that `module` imports, even in a function or only for types."""
+    modules = parse_modules()
+    for node in ast.walk(modules[module]):
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            for alias in node.names:
+                names = [alias.name]
+                if isinstance(node, ast.ImportFrom):
+                    relative = "." * node.level + (node.module or "")
+                    parent = resolve_name(relative, module.rpartition(".")[0])
+                    names = [f"{parent}.{alias.name}", parent]
+                options = [option for name in names for option in (name, f"{name}.__init__")]
+                yield from [option for option in options if option in modules][:1]
+
+
+def test_imports_have_no_cycles() -> None:
+    graph = {module: set(iter_imported_modules(module)) for module in parse_modules()}
+    assert "waggle.commands.context" in graph["waggle.commands.operation"]
+    graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which names the modules
+
+
+def test_class_names_are_unique() -> None:
+    classes = set[str]()
+    modules_by_name = defaultdict[str, set[str]](set)
+    for module, tree in parse_modules().items():
+        for node in [] if module.startswith(FORGE_DRIVERS) else tree.body:
+            match node:
+                case ast.ClassDef(name=name):
+                    classes.add(name)
+                    modules_by_name[name].add(module)
+                case ast.Assign(targets=[ast.Name(id=name)]):  # such as a type alias
+                    modules_by_name[name].add(module)
+    assert len(classes) > 500
+    assert {name: modules_by_name[name] for name in classes if len(modules_by_name[name]) > 1} == {}
+
+
+@pytest.mark.parametrize("name", ["Morning", "Obeyed", "LetGo", "Beaten", "PageClosed", "Hear"])
+def test_renamed_type_is_imported_and_unpickled_by_its_released_name(name: str) -> None:
+    kind = getattr(shapes, name)
+    assert kind.__name__ != name
+    assert getattr(shapes, kind.__name__) is kind
+    assert pickle.loads(f"c{kind.__module__}\n{name}\n.".encode()) is kind  # noqa: S301 - a literal
