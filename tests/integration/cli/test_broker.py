@@ -522,7 +522,6 @@ def test_tools_are_preloaded_if_mcp_is_configured(race: BrokeredRace) -> None:
         return any("msgspec" in entry.path for entry in race.broker_process.memory_maps())
 
     (race.trees[ANN] / ".mcp.json").write_text('{"mcpServers": {"waggle": {}}}')
-    assert not is_loaded()
     race.open_socket(race.runs[ANN])
     wait_until(is_loaded, "the tools are loaded")
 
@@ -592,7 +591,7 @@ def test_other_users_are_rejected(race: BrokeredRace) -> None:
 
 
 IDLE_RACE = """\
-import os, sys, time
+import os, socket, sys, time
 from waggle import system
 from waggle.commands.context import Context
 from waggle.commands.race.broker_launcher import BrokerLauncher
@@ -602,7 +601,8 @@ from waggle.state.runs import list_runs
 context = Context(cwd=os.getcwd(), environ=os.environ, runtime=system.create_runtime())
 broker = BrokerLauncher(context, sys.argv[1])
 run = list_runs(context.space.refresh_view(), sys.argv[1])[0]
-broker.open(run, Agent(name="ann"), os.getcwd())
+socket.socket(socket.AF_UNIX).connect(broker.open(run, Agent(name="ann"), os.getcwd()))
+broker._watchers[0].join()
 print(broker._process.pid, flush=True)
 time.sleep(3600)
 """
@@ -631,13 +631,13 @@ def test_broker_is_restarted_for_next_run(race: BrokeredRace) -> None:
     assert race.run_over_socket(BEN, "prime").status == 0
 
 
-def test_broker_imports_commands_only_on_first_call(race: BrokeredRace) -> None:
-    """A race whose agents never call `waggle` costs only a small idle process."""
-    program = race.broker_process
-    wait_until(lambda: program.status() == psutil.STATUS_SLEEPING, "the broker is idle")
-    assert not [entry for entry in program.memory_maps() if "msgspec" in entry.path]
+def test_broker_starts_only_on_first_call(race: BrokeredRace) -> None:
+    """A race whose agents never call `waggle` pays for no process."""
+    children = psutil.Process().children()
+    running = [child for child in children if child.status() != psutil.STATUS_ZOMBIE]
+    assert not [child for child in running if "waggle.broker.server" in child.cmdline()]
     assert race.run_over_socket(ANN, "prime").status == 0
-    assert [entry for entry in program.memory_maps() if "msgspec" in entry.path]
+    assert race.broker_process.is_running()
 
 
 def test_brokered_call_loads_only_the_client(race: BrokeredRace) -> None:
@@ -671,6 +671,8 @@ def test_socket_stays_open_until_the_broker_has_received_it(race: BrokeredRace) 
     def is_open_here(path: str) -> bool:
         return any(item.laddr == path for item in psutil.Process().net_connections("unix"))  # type: ignore[comparison-overlap]
 
+    assert race.run_over_socket(BEN, "prime").status == 0
+    (race.trees[BEN] / ".mcp.json").write_text('{"mcpServers": {"waggle": {}}}')
     path, broker = race.sockets[BEN], race.broker_process
     wait_until(lambda: not is_open_here(path), "the first socket is handed over")
     broker.suspend()

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import selectors
 import shutil
 import socket
 import subprocess
@@ -84,12 +85,16 @@ class BrokerLauncher:
         self._channel: _ControlChannel | None = None
         self._start_lock = threading.Lock()
         """Agents start concurrently, and only one of them may start the broker."""
+        self._watchers: list[threading.Thread] = []
+        self._stop_sender, self._stop_receiver = socket.socketpair()
 
     def open(self, run: Run, by: Agent, tree: str) -> str:
         """Create the broker socket for a run that works in `tree`, and return its path.
 
-        Connections are accepted immediately, even if the broker is still starting.
+        Connections are accepted immediately. Most agents never call waggle, so the broker starts
+        with the first call, unless the tree's MCP configuration makes one certain.
         """
+        os.makedirs(self._log_dir, exist_ok=True)
         path = os.path.join(self._directory, str(run.slot))
         with contextlib.suppress(FileNotFoundError):  # The run had no socket yet.
             os.remove(path)
@@ -109,12 +114,16 @@ class BrokerLauncher:
         with socket.socket(socket.AF_UNIX) as listening:
             listening.bind(path)
             listening.listen(MAX_CONNECTIONS)
-            with self._start_lock:
-                try:
-                    self._send_socket(registration, listening)
-                except OSError:  # The broker has exited, closing the other sockets. Restart it.
-                    self._stop_process()
-                    self._send_socket(registration, listening)
+            if registration["expected"]:
+                self._hand_over(registration, listening)
+            else:
+                watcher = threading.Thread(
+                    target=self._hand_over_on_first_call,
+                    args=(registration, listening.dup()),
+                    daemon=True,
+                )
+                watcher.start()
+                self._watchers.append(watcher)
         return path
 
     def has_seen_candidates(self, run: Run) -> bool:
@@ -123,8 +132,31 @@ class BrokerLauncher:
 
     def close(self) -> None:
         """Close all sockets, letting calls in progress finish."""
+        with self._stop_sender, contextlib.suppress(OSError):  # It was closed before.
+            self._stop_sender.send(b".")  # Closing would go unnoticed if a fork has a copy.
+        for watcher in self._watchers:
+            watcher.join()
+        self._stop_receiver.close()
         self._stop_process()
         shutil.rmtree(self._directory, ignore_errors=True)
+
+    def _hand_over_on_first_call(
+        self, registration: Mapping[str, object], listening: socket.socket
+    ) -> None:
+        """Hand over `listening` when a client connects. If that fails, the client gets an error."""
+        with listening, selectors.DefaultSelector() as selector, contextlib.suppress(OSError):
+            selector.register(listening, selectors.EVENT_READ)
+            selector.register(self._stop_receiver, selectors.EVENT_READ)
+            if all(key.fileobj is listening for key, _ in selector.select()):
+                self._hand_over(registration, listening)
+
+    def _hand_over(self, registration: Mapping[str, object], listening: socket.socket) -> None:
+        with self._start_lock:
+            try:
+                self._send_socket(registration, listening)
+            except OSError:  # The broker has exited, closing the other sockets. Restart it.
+                self._stop_process()
+                self._send_socket(registration, listening)
 
     def _send_socket(self, registration: Mapping[str, object], listening: socket.socket) -> None:
         channel = self._channel or self._start_process()
@@ -132,7 +164,6 @@ class BrokerLauncher:
 
     def _start_process(self) -> _ControlChannel:
         """Start the broker in its own session, so that Ctrl-C does not reach it."""
-        os.makedirs(self._log_dir, exist_ok=True)
         parent_end, child_end = socket.socketpair()
         with child_end, open(os.path.join(self._log_dir, "door.log"), "ab") as log:
             self._process = subprocess.Popen(
