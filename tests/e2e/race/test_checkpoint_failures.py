@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import FIX, Workspace
 
+FREQUENT_CHECKPOINTS = ("--checkpoint-every", "0.1")
+
 
 def install_failing_git(workspace: Workspace, git_arg: str, *, times: int) -> None:
     """Wrap git so that commands with `git_arg` fail `times` times as if the disk were full."""
@@ -37,7 +39,7 @@ def test_one_failed_checkpoint_loses_no_work(workspace: Workspace, git_arg: str)
         + workspace.wait_script("failed")
         + f"open('calc.py', 'w').write({FIX!r})\n",
     )
-    outcome = workspace.race("--agent", agent)
+    outcome = workspace.race("--agent", agent, *FREQUENT_CHECKPOINTS)
     assert outcome.get_run()["status"] == "done"
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
@@ -55,7 +57,7 @@ def test_short_lived_files_lose_no_work(workspace: Workspace) -> None:
         "    for name in names: os.remove(name)\n"
         f"open('calc.py', 'w').write({FIX!r})\n",
     )
-    outcome = workspace.race("--agent", agent)
+    outcome = workspace.race("--agent", agent, *FREQUENT_CHECKPOINTS)
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
 
@@ -80,7 +82,7 @@ def test_an_edit_during_the_last_checkpoint_is_kept(workspace: Workspace) -> Non
         + f"open('calc.py', 'w').write({FIX!r})\n"
         + workspace.mark_script("ended"),
     )
-    outcome = workspace.race("--agent", agent)
+    outcome = workspace.race("--agent", agent, *FREQUENT_CHECKPOINTS)
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import json
 import os
 import shlex
@@ -18,6 +20,7 @@ import pytest
 
 from waggle import system
 from waggle.__main__ import main
+from waggle.cli.main import run_command_line
 from waggle.git.locate import find_repository
 from waggle.space import LocalSpace
 from waggle.state.registry import FOLDS
@@ -235,8 +238,8 @@ class Workspace:
         return outcome.status, outcome.result["error"]
 
     def race(self, *args: str, cwd: Path | None = None, status: int = 0) -> CommandOutcome:
-        """Run a race with `--json` and frequent checkpoints, and check its exit status."""
-        argv = ("race", "make the test pass", *args, "--json", "--checkpoint-every", "0.1")
+        """Run a race with `--json`, and check its exit status."""
+        argv = ("race", "make the test pass", *args, "--json")
         outcome = self.waggle(*argv, cwd=cwd)
         assert outcome.status == status, outcome
         assert outcome.result["ok"] is True, outcome
@@ -327,6 +330,21 @@ class InProcessWorkspace(Workspace):
         status = exit_info.value.code or 0
         assert isinstance(status, int), status
         return CommandOutcome(status, captured.out, captured.err)
+
+
+def run_json_in_process(directory: Path, *args: str, status: int = 0) -> dict[str, Any]:
+    """Run a short command with `--json` in a repository that is no `Workspace`."""
+    output = io.BytesIO()
+    with (
+        io.TextIOWrapper(output, encoding="utf-8", write_through=True) as stdout,
+        contextlib.chdir(directory),
+        contextlib.redirect_stdout(stdout),
+    ):
+        outcome = CommandOutcome(
+            run_command_line([*args, "--json"]), output.getvalue().decode(), ""
+        )
+    assert outcome.status == status, outcome
+    return outcome.result
 
 
 class RunningCommand:
