@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -12,54 +10,33 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.support.race.workspace import WAIT_TIMEOUT_S, Workspace
+from tests.support.race.workspace import Workspace
 
 from waggle.commands.registry import TOOLS
 from waggle.mcp.tools import RESOURCES
 
-INSPECTOR = "@modelcontextprotocol/inspector@0.15.0"
-"""A release that also runs on Node 20."""
-CACHE = os.environ.get("NPM_CONFIG_CACHE") or str(Path.home() / ".npm")
-"""The real npm cache. Tests get a different home, and the package should be fetched only once."""
+PACKAGES = Path(__file__).parents[2] / "support/mcp/inspector/node_modules"
+INSPECTOR = PACKAGES / "@modelcontextprotocol/inspector-cli/build/index.js"
 
 Inspect = Callable[..., dict[str, Any]]
 
 
 @pytest.fixture
 def inspect(project: Workspace) -> Inspect:
-    """Return a function that runs the Inspector on a new server. Skip if it is unavailable."""
-    npx = shutil.which("npx")
-    if npx is None:
-        pytest.skip("the MCP Inspector needs npx, which is not installed")
-    env = {
-        **project.env,
-        "npm_config_cache": CACHE,
-        "npm_config_update_notifier": "false",
-        "npm_config_prefer_offline": "true",
-    }
-
-    def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            arguments,
-            cwd=project.repo_root,
-            env=env,
-            capture_output=True,
-            text=True,
-            timeout=WAIT_TIMEOUT_S,
-            check=False,
-        )
-
-    try:
-        # npx is slower than the Inspector itself, so use it only once to find the executable.
-        located = run(npx, "--yes", "--package", INSPECTOR, "which", "mcp-inspector")
-    except subprocess.TimeoutExpired:
-        pytest.skip(f"the MCP Inspector was not tried: npm did not bring it in {WAIT_TIMEOUT_S} s")
-    if located.returncode:
-        pytest.skip(f"the MCP Inspector was not tried: {located.stderr.strip()[-300:]}")
+    """Return a function that runs the Inspector on a new server."""
+    if not INSPECTOR.exists():
+        pytest.skip("the MCP Inspector is missing; run `make test-all`")
 
     def run_inspector(method: str, *arguments: str) -> dict[str, Any]:
         server = (sys.executable, "-m", "waggle", "mcp")
-        process = run(located.stdout.strip(), "--cli", *server, "--method", method, *arguments)
+        process = subprocess.run(
+            ["node", INSPECTOR, *server, "--method", method, *arguments],
+            cwd=project.repo_root,
+            env=project.env,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         assert process.returncode == 0, process
         response: dict[str, Any] = json.loads(process.stdout)
         return response
