@@ -7,16 +7,19 @@ Without them, writing an old copy would delete what others have written since.
 from __future__ import annotations
 
 import os
-import sqlite3
 import zlib
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 
 from msgspec import Struct
 
 from waggle.textmerge.base_version import DAY_S, FileVersion, Reading
 from waggle.textmerge.merge import Text
-from waggle.utils.sqlite import connect_database, make_commits_durable, translate_sqlite_error
+from waggle.utils.sqlite import (
+    connect_database,
+    make_commits_durable,
+    open_transaction,
+)
 
 DB_FILE = "files.db"
 HISTORY_CHARS_MAX = 16 * 1024 * 1024
@@ -99,19 +102,9 @@ class VersionStore:
         """Close the database."""
         self.db.close()
 
-    @contextmanager
-    def transaction(self) -> Iterator[None]:
+    def transaction(self) -> AbstractContextManager[None]:
         """Commit all writes in this context atomically and durably."""
-        try:
-            self.db.execute("BEGIN IMMEDIATE")
-            try:
-                yield
-                self.db.execute("COMMIT")
-            finally:
-                if self.db.in_transaction:
-                    self.db.execute("ROLLBACK")
-        except sqlite3.Error as error:
-            raise translate_sqlite_error(error, self.path) from error
+        return open_transaction(self.db, self.path)
 
     # --- Shared paths ----------------------------------------------------------------------------
 

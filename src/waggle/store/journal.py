@@ -40,6 +40,7 @@ from waggle.utils.sqlite import (
     keep_open_until_exit,
     load_in_memory_copy,
     make_commits_durable,
+    open_transaction,
     translate_sqlite_error,
 )
 
@@ -161,19 +162,8 @@ class Journal:
     @contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:
         """Yield a connection in a durable transaction that is rolled back on any error."""
-        committing = False
-        try:
-            self.db.execute("BEGIN IMMEDIATE")
-            try:
-                yield self.db
-                committing = True
-                self.db.execute("COMMIT")
-            except BaseException:
-                if self.db.in_transaction:
-                    self.db.execute("ROLLBACK")
-                raise
-        except sqlite3.Error as error:
-            raise translate_sqlite_error(error, self.path, committing=committing) from error
+        with open_transaction(self.db, self.path, is_journal=True):
+            yield self.db
 
     def get_change_token(self) -> tuple[int, int]:
         """Return a value that changes whenever any process, including this one, writes.

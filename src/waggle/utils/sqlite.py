@@ -177,6 +177,28 @@ def connect_database(path: str) -> sqlite3.Connection:
     return db
 
 
+@contextmanager
+def open_transaction(
+    db: sqlite3.Connection, path: str, *, is_journal: bool = False
+) -> Iterator[None]:
+    """Run the block in a write transaction on the file at `path`, and roll back on any error.
+
+    Only the journal's failed commit is reported as `in_doubt`, because it may have appended.
+    """
+    committing = False
+    try:
+        db.execute("BEGIN IMMEDIATE")
+        try:
+            yield
+            committing = is_journal
+            db.execute("COMMIT")
+        finally:
+            if db.in_transaction:
+                db.execute("ROLLBACK")
+    except sqlite3.Error as error:
+        raise translate_sqlite_error(error, path, committing=committing) from error
+
+
 COPY_ATTEMPTS_MAX = 100
 COPY_RETRY_DELAY_S = 0.05
 """The delay between attempts to copy a database that another process has locked."""

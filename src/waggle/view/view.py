@@ -28,7 +28,7 @@ from waggle.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
     keep_open_until_exit,
-    translate_sqlite_error,
+    open_transaction,
 )
 from waggle.view import fast_read, pools, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
@@ -309,8 +309,7 @@ class View:
     def transaction(self) -> Iterator[Tables]:
         """Yield the tables in a transaction that is rolled back on any error."""
         try:
-            self.db.execute("BEGIN IMMEDIATE")
-            try:
+            with open_transaction(self.db, self.path):
                 data_version, _ = self.get_data_version()
                 if data_version != self._data_version:
                     if not self.is_schema_current():
@@ -318,15 +317,10 @@ class View:
                     self.tables.refresh_caches()
                     self._data_version = data_version
                 yield self.tables
-                self.db.execute("COMMIT")
-            except BaseException:
-                if self.db.in_transaction:
-                    self.db.execute("ROLLBACK")
-                self.tables.clear_intern_cache()
-                self._data_version = None
-                raise
-        except sqlite3.Error as error:
-            raise translate_sqlite_error(error, self.path) from error
+        except BaseException:
+            self.tables.clear_intern_cache()
+            self._data_version = None
+            raise
 
     def get_accepted_heads(self, replicas: Collection[str] | None = None) -> dict[str, Head]:
         rows = fast_read.iter_accepted_heads(self.db, replicas)
