@@ -42,7 +42,7 @@ from waggle.ledger.base import (
 )
 from waggle.log.segment import add_commit_signature, encode_commit, format_commit_identity
 from waggle.log.sshsig import sign_message
-from waggle.logstore.segments import get_commit_signer, parse_commit_parents
+from waggle.logstore.segments import get_commit_signer
 from waggle.utils.parsing import decode_json
 from waggle.utils.process import ProcessResult
 from waggle.utils.sqlite import hold_lock
@@ -60,8 +60,6 @@ SHORT_TIMEOUT_S = 10.0
 """The timeout under `use_short_timeout`, which is enough to push a few hundred bytes."""
 REFUSALS: frozenset[FailureKind] = frozenset({"denied", "readonly", "layout", "full", "shallow"})
 """The kinds of failure that mean that nothing was written and that retrying will not help."""
-ANCESTOR_WALK_MAX = 100
-"""Up to this many commits are walked in process, which is faster than starting git."""
 BACKOFF_S_MAX = 2.0
 """The longest delay between two tries of a write."""
 
@@ -238,7 +236,7 @@ class GitLedger(Ledger):
                 self._save_verified_tip(commit)
                 return None
             remote_tip = self._fetch_tip("in_doubt")
-            if remote_tip is not None and self._is_ancestor(commit, remote_tip, tip):
+            if remote_tip is not None and self._space.objects.is_ancestor(commit, remote_tip):
                 self._save_verified_tip(self._verify_tip(remote_tip))
                 return None
             if remote_tip != tip:
@@ -336,7 +334,7 @@ class GitLedger(Ledger):
             if (
                 remote_tip == verified_tip
                 or verified_tip is None
-                or (remote_tip and not self._is_ancestor(remote_tip, verified_tip))
+                or (remote_tip and not self._space.objects.is_ancestor(remote_tip, verified_tip))
             ):
                 break
             time.sleep(
@@ -344,27 +342,12 @@ class GitLedger(Ledger):
             )  # the host served a stale ref
         return remote_tip
 
-    def _is_ancestor(self, older: str, newer: str, older_parent: str | None = None) -> bool:
-        """Return whether `older` is `newer` or an ancestor, avoiding git for recent commits.
-
-        If the walk reaches `older_parent` first, `older` cannot be an ancestor.
-        """
-        objects, commit = self._space.objects, newer
-        for _ in range(ANCESTOR_WALK_MAX):
-            if commit in {older, older_parent}:
-                return commit == older
-            parents = parse_commit_parents(objects.read_bytes(commit, SEGMENT_OBJECT_BYTES_MAX))
-            if len(parents) != 1:
-                break
-            commit = parents[0]
-        return objects.is_ancestor(older, newer)
-
     def _verify_tip(self, tip: str | None) -> str:
         """Return `tip` if it is valid as the ledger's newest commit, or raise `damaged`."""
         if tip is None:
             self._raise_missing()
         verified_tip, objects = self.get_verified_tip(), self._space.objects
-        if verified_tip is not None and not self._is_ancestor(verified_tip, tip):
+        if verified_tip is not None and not self._space.objects.is_ancestor(verified_tip, tip):
             self._raise_damaged("was rolled back or rewritten")
         try:
             signer = get_commit_signer(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX))

@@ -8,6 +8,7 @@ depend on it.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 
 import msgspec
@@ -15,7 +16,7 @@ from msgspec import Struct
 
 from waggle.log.entry import Envelope, decode_envelope
 from waggle.utils.clock import is_in_future
-from waggle.utils.ids import compute_genesis_hash, compute_next_digest
+from waggle.utils.ids import compute_genesis_hash, compute_next_hash
 
 NESTING_MAX = 32
 """The maximum nesting of arrays and objects.
@@ -61,7 +62,7 @@ def parse_lines_until_invalid(
 ) -> tuple[list[Link], Refusal | None]:
     """Return the valid lines that follow `head`, and the refusal that ended them, if any."""
     links: list[Link] = []
-    seq, timestamp, chain_digest = head.seq, head.at, bytes.fromhex(head.id)
+    seq, timestamp, entry_id = head.seq, head.at, head.id
     for line in lines:
         try:
             parsed_envelope = _decode_checked_envelope(line)
@@ -69,12 +70,12 @@ def parse_lines_until_invalid(
             return links, Refusal(seq + 1, f"not a valid entry: {error}")
         if parsed_envelope.at <= timestamp:
             return links, Refusal(seq + 1, "its timestamp is not later than the previous entry's")
-        seq, timestamp, chain_digest = (
+        seq, timestamp, entry_id = (
             seq + 1,
             parsed_envelope.at,
-            compute_next_digest(chain_digest, line),
+            compute_next_hash(entry_id, line),
         )
-        links.append(Link(seq, chain_digest.hex(), line, parsed_envelope))
+        links.append(Link(seq, entry_id, line, parsed_envelope))
     return links, None
 
 
@@ -111,17 +112,8 @@ def _measure_nesting_depth(line: bytes) -> int:
 
 def count_links_before_future(links: Sequence[Link], wall_ms: int) -> int:
     """Return the number of leading entries that are not in the future at `wall_ms`."""
-    if not links or not is_in_future(links[-1].envelope.at, wall_ms):
-        return len(links)
     # Timestamps increase along a log, so bisection finds the first one in the future.
-    low, high = 0, len(links) - 1
-    while low < high:
-        middle = (low + high) // 2
-        if is_in_future(links[middle].envelope.at, wall_ms):
-            high = middle
-        else:
-            low = middle + 1
-    return low
+    return bisect_left(links, x=True, key=lambda link: is_in_future(link.envelope.at, wall_ms))
 
 
 def count_ids_before_fork(chains: Sequence[Sequence[str]]) -> int:

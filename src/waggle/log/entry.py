@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache
-from typing import Annotated, ClassVar, TypeVar
+from functools import lru_cache, partial
+from typing import Annotated, ClassVar
 
 import msgspec
 from msgspec import Meta, Struct
@@ -26,6 +26,7 @@ from waggle.utils.clock import (
     make_timestamp,
 )
 from waggle.utils.model import Model
+from waggle.utils.parsing import decode_json
 from waggle.utils.text import escape_confusables
 
 Id = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
@@ -38,8 +39,6 @@ Lease = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
 """The number of seconds after which a membership expires unless it is renewed."""
 ExitStatus = Annotated[int, Meta(ge=-1024, le=2**32)]
 """A process's exit status. It is negative for a signal, and has 32 bits on Windows."""
-
-T = TypeVar("T")
 
 
 class Agent(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
@@ -137,31 +136,15 @@ def build_decoders(kinds: Iterable[type[Body]]) -> dict[str, Callable[[bytes], B
         names = set(kind.__struct_encode_fields__)
         if kind.KIND in decoders or names & ENVELOPE_FIELDS or any(name <= "at" for name in names):
             raise ValueError(f"entry kind {kind.KIND} is a duplicate or has an invalid field name")
-        decoders[kind.KIND] = make_lazy_decoder(kind)
+        decoders[kind.KIND] = partial(decode_json, value_type=kind)
     return decoders
-
-
-def make_lazy_decoder(value_type: type[T]) -> Callable[[bytes], T]:
-    """Return a JSON decoder that is built on first use, since most types are never decoded."""
-    cached_decode: Callable[[bytes], T] | None = None
-
-    def decode(line: bytes) -> T:
-        nonlocal cached_decode
-        if cached_decode is None:
-            cached_decode = msgspec.json.Decoder(value_type).decode
-        return cached_decode(line)
-
-    return decode
-
-
-_decode_envelope = make_lazy_decoder(Envelope)
 
 
 def decode_envelope(line: bytes) -> Envelope:
     """Decode a line's envelope, or raise msgspec.DecodeError."""
     if len(line) > ENTRY_BYTES_MAX or _NEWLINE in line:
         raise msgspec.ValidationError("the line exceeds the entry size limit or contains a newline")
-    parsed = _decode_envelope(line)
+    parsed = decode_json(line, Envelope)
     if not _is_valid_kind(parsed.kind):
         raise msgspec.ValidationError(f"{parsed.kind!r} is not a kind of the form `word.word`")
     return parsed

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Id, Lease, Name, encode_canonical, make_lazy_decoder
+from waggle.log.entry import Id, Lease, Name, encode_canonical
 from waggle.log.signed_lines import (
     PublicKey,
     Replica,
@@ -29,6 +29,7 @@ from waggle.log.signed_lines import (
 )
 from waggle.utils.clock import DRIFT_MS_MAX, MILLIS_MAX, SPACE_CHARS_MAX
 from waggle.utils.ids import derive_replica_id, is_hex
+from waggle.utils.parsing import decode_json
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -102,10 +103,6 @@ class _SignatureLine(Struct, frozen=True):
     signature: str
 
 
-_decode_record = make_lazy_decoder(HeartbeatRecord)
-_decode_signature_line = make_lazy_decoder(_SignatureLine)
-
-
 def build_signed_payload(space: str, replica: str, body: bytes) -> bytes:
     """Return the bytes that a record's signature covers. Raise ValueError for an invalid name."""
     return build_signature_prefix(_SIGNATURE_DOMAIN, space, replica) + body
@@ -162,7 +159,7 @@ def verify_record(signed: SignedHeartbeats, space: str, now_ms: int) -> Heartbea
 
 def decode_record(body: bytes) -> HeartbeatRecord:
     """Decode a record's body, or raise ValueError if it breaks the invariants."""
-    record = _decode_record(body)  # msgspec.DecodeError is a ValueError
+    record = decode_json(body, HeartbeatRecord)  # msgspec.DecodeError is a ValueError
     names = [heartbeat.name for heartbeat in record.beats]
     if any(previous >= following for previous, following in pairwise(names)):
         raise ValueError("the heartbeats are not sorted by unique names")
@@ -186,7 +183,7 @@ def parse_record_file(data: bytes, space: str, replica: str) -> SignedHeartbeats
     if len(data) > FILE_BYTES_MAX:
         raise ValueError(f"the file has {len(data)} bytes; the limit is {FILE_BYTES_MAX}")
     body, _, rest = data.partition(b"\n")
-    signature_line = _decode_signature_line(rest)
+    signature_line = decode_json(rest, _SignatureLine)
     if not (is_hex(signature_line.key, 64) and is_hex(signature_line.signature, 128)):
         raise ValueError("the key or the signature is malformed")
     return SignedHeartbeats(

@@ -173,51 +173,29 @@ def read_ballot(
     Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
     Without track records, which take a candidate of each device to compute, all are newcomers.
     """
-    request = _BallotRequest(task, frozenset(trusted_replicas), with_track_records)
-    if db.in_transaction:
-        return _read_ballot_with_votes(db, request, local_replica)
     # Use one transaction, since another process may update or rebuild the view between queries.
-    db.execute("BEGIN")
+    db.execute("SAVEPOINT ballot")
     try:
-        return _read_ballot_with_votes(db, request, local_replica)
-    finally:
-        db.execute("COMMIT")
-
-
-class _BallotRequest(Struct, frozen=True):
-    """What determines a ballot, apart from the entries."""
-
-    task: str
-    trusted_replicas: frozenset[str]
-    with_track_records: bool
-
-
-def _read_ballot_with_votes(
-    db: sqlite3.Connection, request: _BallotRequest, local_replica: str | None
-) -> Ballot:
-    ballot, numbers = _read_ballot_without_votes(db, request)
-    tallies_by_number = _read_vote_tallies(db, numbers, ballot.track_records)
-    entries = []
-    for number, candidate in zip(numbers, ballot.candidates, strict=True):
-        tallies, opinions = tallies_by_number.get(number, ()), candidate.opinions
-        if tallies and opinions:
-            voted = {tally.group.key for tally in tallies}
-            opinions = tuple(opinion for opinion in opinions if opinion.group.key not in voted)
-        entries.append(
-            replace(candidate, votes=tuple(tallies), opinions=opinions, local_replica=local_replica)
+        trusted = frozenset(trusted_replicas)
+        track_records = (
+            compute_track_records(db, trusted, task)
+            if with_track_records
+            else replace(EMPTY_TRACK_RECORDS, trusted_replicas=trusted)
         )
-    return replace(ballot, candidates=tuple(entries))
+        entries = _read_candidates(db, task, trusted, track_records, local_replica)
+        return Ballot(task, entries, tuple(rulings.list_for_task(db, task)), track_records)
+    finally:
+        if db.in_transaction:  # some errors end it
+            db.execute("RELEASE ballot")
 
 
-def _read_ballot_without_votes(
-    db: sqlite3.Connection, request: _BallotRequest
-) -> tuple[Ballot, list[int]]:
-    task, trusted_replicas = request.task, request.trusted_replicas
-    track_records = (
-        compute_track_records(db, trusted_replicas, task)
-        if request.with_track_records
-        else replace(EMPTY_TRACK_RECORDS, trusted_replicas=trusted_replicas)
-    )
+def _read_candidates(
+    db: sqlite3.Connection,
+    task: str,
+    trusted_replicas: frozenset[str],
+    track_records: TrackRecords,
+    local_replica: str | None,
+) -> tuple[BallotCandidate, ...]:
     rows = candidates.list_for_task(db, task, trusted_replicas)
     runs = checks.read_non_author_checks(db, {row.number: row.author for row in rows})
     for number, answers in _read_tie_break_checks(
@@ -241,38 +219,43 @@ def _read_ballot_without_votes(
     )
     entries, rejections = [], rulings.get_rejections(db, task)
     verdicts = read_verdicts(db, [row.fields[0] for row in rows], trusted_replicas)
+    tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
     for row in rows:
-        results, test_runs = runs.get(row.number, ()), test_runs_by_number.get(row.number)
+        test_runs = test_runs_by_number.get(row.number, ())
+        other_runs = [item for item in runs.get(row.number, ()) if item not in test_runs]
+        tallies = tuple(tallies_by_number.get(row.number, ()))
+        voted = {tally.group.key for tally in tallies}
+        opinions = _derive_implicit_votes(other_runs, track_records)
         extra_fields: tuple[Any, ...] = (
             track_records.get_group(row.family),
-            (),
-            _derive_implicit_votes(
-                [item for item in results if not test_runs or item not in test_runs], track_records
-            )
-            if results
-            else (),
+            tallies,
+            tuple(opinion for opinion in opinions if opinion.group.key not in voted),
             _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
         )
         item = BallotCandidate(*row.fields, *extra_fields)
-        if item.id in verdicts:
-            item = replace(item, verdict=verdicts[item.id])
         rejection = rejections.get(item.id)
-        entries.append(replace(item, rejected=rejection.reason) if rejection else item)
-    ballot = Ballot(task, tuple(entries), tuple(rulings.list_for_task(db, task)), track_records)
-    return ballot, [row.number for row in rows]
+        entries.append(
+            replace(
+                item,
+                rejected=rejection.reason if rejection else None,
+                local_replica=local_replica,
+                verdict=verdicts.get(item.id),
+            )
+        )
+    return tuple(entries)
 
 
 def _read_vote_tallies(
     db: sqlite3.Connection, candidate_numbers: Sequence[int], track_records: TrackRecords
 ) -> dict[int, list[VoteTally]]:
     """Return one tally per voter group for each candidate, keyed by candidate number."""
-    numbers, families, *sums = votes.read_tallies(db, candidate_numbers)
+    rows = votes.read_tallies(db, candidate_numbers)
     groups = {
         number: track_records.get_group(text)
-        for number, text in lookup_interned_names(db, {*families}).items()
+        for number, text in lookup_interned_names(db, {row[1] for row in rows}).items()
     }
     tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)
-    for number, family, n, ups, downs, pro, con in zip(numbers, families, *sums, strict=True):
+    for number, family, n, ups, downs, pro, con in rows:
         group, cells = groups[family], tallies[number]
         previous = cells.get(group.key, _NO_VOTES)  # several families can share a group
         cells[group.key] = VoteTally(

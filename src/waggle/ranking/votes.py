@@ -11,7 +11,6 @@ import sqlite3
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import ClassVar
 
-import msgspec
 from msgspec import Struct
 
 from waggle.log.entry import Agent, Body, Entry, Id, Percent
@@ -139,26 +138,16 @@ def activate_pending_votes(db: sqlite3.Connection, candidate: int, author: int) 
 # --- reading -------------------------------------------------------------------------------------
 # Candidates and families are identified by number; see candidates.py.
 
-_TALLY_COLUMNS = ("candidate", "family", "n", "ups", "downs", "pro", "con")
-_SELECT_TALLIES = f"""SELECT {", ".join(f"json_group_array(t.{name})" for name in _TALLY_COLUMNS)}
-  FROM json_each(?) JOIN tally t ON t.candidate = value WHERE t.n > 0"""
-"""Returns one row with an array per column: fetching a thousand rows costs more than finding them.
-"""
-_decode_numbers = msgspec.json.Decoder(list[int]).decode
 
-
-def read_tallies(db: sqlite3.Connection, candidate_numbers: Iterable[int]) -> list[list[int]]:
-    """Return the tallies of each family for some candidates, as columns.
+def read_tallies(db: sqlite3.Connection, candidate_numbers: Iterable[int]) -> list[tuple[int, ...]]:
+    """Return the tallies of each family for some candidates.
 
     The columns are the candidate, the family, the numbers of votes, approvals and rejections, and
     the summed distances of the scores above and below 50.
     """
-    return [
-        _decode_numbers(column)
-        for column in db.execute(
-            _SELECT_TALLIES, (encode_json_array(candidate_numbers),)
-        ).fetchone()
-    ]
+    query = """SELECT t.candidate, t.family, t.n, t.ups, t.downs, t.pro, t.con
+      FROM json_each(?) JOIN tally t ON t.candidate = value WHERE t.n > 0"""
+    return db.execute(query, (encode_json_array(candidate_numbers),)).fetchall()
 
 
 def read_track_record_votes(

@@ -34,7 +34,7 @@ from waggle.utils.clock import (
     make_timestamp,
     next_timestamp,
 )
-from waggle.utils.ids import compute_genesis_hash, compute_next_digest
+from waggle.utils.ids import compute_genesis_hash, compute_next_hash
 from waggle.utils.sqlite import (
     connect_database,
     keep_open_until_exit,
@@ -450,7 +450,7 @@ def insert_entries(
     if is_in_future(timestamp, wall_ms):
         raise ClockAheadError(f"the log is more than {DRIFT_MS_MAX // 60_000} minutes ahead")
     timestamp = advance_clock(timestamp, seen_at, wall_ms)
-    now, chain_digest = make_timestamp(wall_ms), bytes.fromhex(last_id)
+    now = make_timestamp(wall_ms)
     written: list[Written] = []
     rows: list[tuple[str, int, str, int, bytearray]] = []
     for item in pending:
@@ -461,8 +461,7 @@ def insert_entries(
                 continue
         seq, timestamp = seq + 1, next_timestamp(timestamp, now)
         line = prepend_timestamp(timestamp, item.encoded)
-        chain_digest = compute_next_digest(chain_digest, line)
-        last_id = chain_digest.hex()
+        last_id = compute_next_hash(last_id, line)
         # sqlite3 looks up adapters for bytes, which takes longer than copying to a bytearray.
         rows.append((space, seq, last_id, timestamp, bytearray(line)))
         written.append(Written(seq, last_id, timestamp))

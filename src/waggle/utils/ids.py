@@ -25,7 +25,6 @@ ID_CHARS = 64
 REPLICA_CHARS = 32
 PREFIX_CHARS_MIN = 4
 DEFAULT_LISTING_HINT = "Run `waggle tasks`, then `waggle show TASK`, to list the ids."
-_HASHER = blake2b(digest_size=32)
 _HEX_DIGITS = frozenset("0123456789abcdef")
 _SPACE_NAME_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-_")
 
@@ -38,13 +37,6 @@ def compute_genesis_hash(space: str, replica: str) -> str:
 def compute_next_hash(previous: str, line: bytes) -> str:
     """Return h(n), given h(n-1) as 64 hex digits and the raw line without its newline."""
     return blake2b(bytes.fromhex(previous) + line, digest_size=32).hexdigest()
-
-
-def compute_next_digest(previous: bytes, line: bytes) -> bytes:
-    """Return h(n) like `compute_next_hash`, but with 32-byte digests instead of hex."""
-    hasher = _HASHER.copy()  # cheaper than creating a hasher for each line
-    hasher.update(previous + line)
-    return hasher.digest()
 
 
 def derive_replica_id(public_key: bytes) -> str:
