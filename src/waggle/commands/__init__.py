@@ -3,11 +3,8 @@
   operation        how a command is declared
   context          one invocation: the caller, the directory and the space
   idempotency      decides whether a repeated key asks for the same write
-  default_task     selects the task to use when the caller names none
   registry         the module that defines each command
-  agent_names      rejects an agent name that could mean several candidates
   status_refresh   refreshes the queue snapshot after a decision
-  auto_archive     archives the logs of retired devices after a sync
   verdict_text     formats verdicts and questions as text
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request

@@ -414,7 +414,7 @@ class Context:
         requested = prefix or self.environ.get("WAGGLE_TASK")
         if requested:
             return find_task(db, normalize_id_prefix(requested))
-        from waggle.commands.default_task import select_default_task
+        from waggle.state.default_task import select_default_task
 
         return select_default_task(db, self.space.replica, with_candidates=with_candidates)
 
@@ -474,7 +474,7 @@ class Context:
             if candidate_id is None:
                 raise
             if not (task or newest or self.in_race or self.environ.get("WAGGLE_TASK")):
-                from waggle.commands.agent_names import refuse_ambiguous_name
+                from waggle.state.agent_names import refuse_ambiguous_name
 
                 refuse_ambiguous_name(self.space, name, candidate_id, newest_race=newest_race)
             return candidate_id

@@ -7,6 +7,8 @@ cycles.py            dependency cycles among tasks
 task_entries.py      the entry kinds that make up tasks
 task_lists.py        lists and counts of tasks
 duplicate_titles.py  tasks with similar titles
+default_task.py      the task to use when a caller names none
+agent_names.py       agent names that could mean several candidates
 claims.py            who is working on which task
 runs.py              agents' attempts and their checkpoints
 remarks.py           review comments that sent candidates back

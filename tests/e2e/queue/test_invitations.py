@@ -88,7 +88,7 @@ def test_finished_worker_is_hidden_and_archived_until_it_writes_again(
     secret, worker = fleet.invite(), fleet.clone("worker")
     fleet.add_task("open('a.txt', 'w').write('a')")
     assert fleet.work(worker, WAGGLE_INVITE=secret).status == 0
-    monkeypatch.setattr("waggle.commands.auto_archive.ARCHIVE_BATCH_LOGS", 1)
+    monkeypatch.setattr("waggle.workqueue.workers.auto_archive.ARCHIVE_BATCH_LOGS", 1)
     assert fleet.json("sync")["spaces"][0]["report"]["remotes"][0]["received"]
     assert fleet.json("members", "archive")["remotes"][0]["archived"] == 0  # the sync did it
     assert (fleet.json("members")["hidden"], fleet.json("status")["retired"]) == (1, 1)

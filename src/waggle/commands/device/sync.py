@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from waggle.commands.auto_archive import archive_when_due
 from waggle.commands.context import Context
 from waggle.commands.device.skip_refused import Skipped, format_skipped, skip_refused_content
 from waggle.commands.operation import Tool, arg, operation, opt
@@ -32,6 +31,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.workers.auto_archive import archive_when_due
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.commands.auto_archive import archive_when_due
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
 from waggle.git.remote import Remote, get_remote_url
@@ -19,6 +18,7 @@ from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,
     remove_duplicate_tasks,
 )
+from waggle.workqueue.workers.auto_archive import archive_when_due
 
 TIMEOUT_S = 120.0
 LOCAL_POLL_INTERVAL_S = 2.0

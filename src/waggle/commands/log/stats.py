@@ -2,31 +2,14 @@
 
 from __future__ import annotations
 
-import sqlite3
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator
 
 from msgspec import Struct
 
 from waggle.commands.context import Context
 from waggle.commands.operation import operation
-from waggle.errors import WaggleError
-from waggle.ledger import effects, factory
-from waggle.log.entry import Body
-from waggle.ranking import rulings
-from waggle.ranking.candidates import Candidate
-from waggle.space import LocalSpace
-from waggle.state import branch
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.effects import EffectEnd
-from waggle.state.facts import FACTS
-from waggle.state.fields import count_concurrent_edits
-from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
-from waggle.utils.parsing import decode_json
-from waggle.view.trust import get_trusted_replicas
-
-_KINDS = {event.KIND: event for event in (TaskClaim, TaskRenew, TaskRelease, Candidate, EffectEnd)}
+from waggle.workqueue.failure_counts import count_failures
 
 
 class FailureRate(Model, frozen=True, kw_only=True):
@@ -99,15 +82,7 @@ def stats(context: Context) -> Stats:
 
     Counts them in the log, and names the mechanism that handles each.
     """
-    space = context.space
-    db = space.refresh_view()
-    events = _read_events(space)
-    counts = (  # in the order of _FAILURES
-        _sum_counts(count_concurrent_edits(db), FACTS.count_concurrent_writes(db)),
-        count_double_and_total_claims(events),
-        _count_candidates_with_dropped_dependencies(space, db, events),
-        _count_effects_in_doubt(space, events),
-    )
+    counts = count_failures(context.space)  # in the order of _FAILURES
     return Stats(
         rates=[
             FailureRate(
@@ -120,103 +95,3 @@ def stats(context: Context) -> Stats:
             for failure, (count, total) in zip(_FAILURES, counts, strict=True)
         ]
     )
-
-
-class _LogEvent(Struct, frozen=True, gc=False):
-    """A log entry that the statistics use."""
-
-    at: int
-    replica: str
-    by: str
-    id: str
-    body: Body
-
-
-def _read_events(space: LocalSpace) -> list[_LogEvent]:
-    """Return the accepted entries of the relevant kinds from all logs, in time order."""
-    accepted = space.get_accepted_entries()
-    events = [
-        _LogEvent(
-            link.envelope.at, replica, link.envelope.by.name, link.id, _decode_body(kind, link.line)
-        )
-        for replica in space.updater.get_log_ends()
-        for link in accepted.iter_links(replica)
-        if (kind := _KINDS.get(link.envelope.kind)) is not None
-    ]
-    events.sort(key=lambda event: (event.at, event.replica, event.id))
-    return events
-
-
-def _decode_body(kind: type[Body], line: bytes) -> Body:
-    return decode_json(line, kind)
-
-
-def _sum_counts(*parts: tuple[int, int]) -> tuple[int, int]:
-    return sum(part[0] for part in parts), sum(part[1] for part in parts)
-
-
-def count_double_and_total_claims(events: Iterable[_LogEvent]) -> tuple[int, int]:
-    """Return the number of claims on tasks that another device held, and of all claims.
-
-    Two agents on one device never hold the same task, because the second yields immediately.
-    """
-    claims_by_task: dict[str, dict[str, tuple[str, str, int]]] = defaultdict(dict)
-    task_by_claim: dict[str, str] = {}
-    double_claims = claims = 0
-    for event in events:
-        body, now_ms = event.body, timestamp_to_millis(event.at)
-        if isinstance(body, TaskClaim):
-            active = claims_by_task[body.task]
-            for replaced in body.over:
-                active.pop(replaced, None)
-            double_claims += any(
-                replica != event.replica and ends_ms > now_ms
-                for replica, _, ends_ms in active.values()
-            )
-            active[event.id] = (event.replica, event.by, now_ms + body.lease_s * 1000)
-            task_by_claim[event.id] = body.task
-            claims += 1
-        elif isinstance(body, TaskRenew | TaskRelease):
-            claim_ids = (body.claim,) if isinstance(body, TaskRenew) else body.claims
-            for claim in claim_ids:
-                active = claims_by_task[task_by_claim.get(claim, "")]
-                if active.get(claim, ("", ""))[:2] != (event.replica, event.by):
-                    continue  # Only a claim's holder can renew or release it.
-                del active[claim]
-                if isinstance(body, TaskRenew):
-                    active[claim] = (event.replica, event.by, now_ms + body.lease_s * 1000)
-    return double_claims, claims
-
-
-def _count_candidates_with_dropped_dependencies(
-    space: LocalSpace, db: sqlite3.Connection, events: Sequence[_LogEvent]
-) -> tuple[int, int]:
-    """Return how many candidates lost a dependency, and how many have dependencies."""
-    candidates = [item.body for item in events if isinstance(item.body, Candidate)]
-    dropped = {
-        *rulings.get_rejection_times(db),
-        *branch.read_breaking_candidates(db, get_trusted_replicas(db, space.replica)),
-    }
-    dropped |= {item.supersedes for item in candidates if item.supersedes}
-    dependency_lists = [item.on for item in candidates if item.on]
-    orphaned = sum(not dropped.isdisjoint(dependencies) for dependencies in dependency_lists)
-    return orphaned, len(dependency_lists)
-
-
-def _count_effects_in_doubt(space: LocalSpace, events: Iterable[_LogEvent]) -> tuple[int, int]:
-    """Return the number of effects whose outcome was ever unknown, and of all effects."""
-    ended = [item.body for item in events if isinstance(item.body, EffectEnd)]
-    all_effects, in_doubt = (
-        {item.effect for item in ended},
-        {item.effect for item in ended if item.state == "in doubt"},
-    )
-    try:
-        ledger_values = factory.open_ledger(space).get_cached_values(effects.PREFIX)
-    except WaggleError:  # There is no ledger.
-        ledger_values = {}
-    for key, value in ledger_values.items():
-        name, effect = key.removeprefix(effects.PREFIX), effects.decode_optional_effect(value)
-        all_effects.add(name)
-        if effect is not None and effect.state == "in doubt":
-            in_doubt.add(name)
-    return len(in_doubt), len(all_effects)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.commands.auto_archive import archive_and_clean_up, describe_archiving
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation
 from waggle.errors import EXIT_PARTIAL
@@ -16,6 +15,7 @@ from waggle.state.retirement import get_retired_replicas
 from waggle.sync.archiving import RemoteArchived, find_logs_to_archive
 from waggle.sync.git_sync import GitSync
 from waggle.utils.model import Model
+from waggle.workqueue.workers.auto_archive import archive_and_clean_up, describe_archiving
 
 ARCHIVE_ATTEMPTS_MAX = 3
 """How often `members archive` starts again because another device has changed the archive."""

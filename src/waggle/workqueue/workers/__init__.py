@@ -12,6 +12,7 @@ worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
 delivery            judges and publishes what an agent submitted
 idle_refresh        skips a rebuild of the branches that would change nothing
+auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge
 cleanup             removes directories that are no longer needed
 branch_gate         keeps the branch tested

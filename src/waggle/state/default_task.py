@@ -6,6 +6,7 @@ import sqlite3
 from functools import partial
 
 from waggle.errors import WaggleError
+from waggle.ranking.candidates import exist_for_task
 from waggle.state.runs import find_task_writer_was_racing_on
 from waggle.state.tasks import Task, find_default_task, find_task
 from waggle.view.trust import get_trusted_replicas
@@ -20,8 +21,6 @@ def select_default_task(db: sqlite3.Connection, replica: str, *, with_candidates
     """
     trusted, task = get_trusted_replicas(db, replica), None
     if with_candidates:
-        from waggle.ranking.candidates import exist_for_task
-
         task = find_default_task(db, trusted, partial(exist_for_task, db))
     task = task or find_default_task(db, trusted)
     if task is None:
