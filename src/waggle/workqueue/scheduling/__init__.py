@@ -8,7 +8,6 @@ status_cache       the last snapshot, stored for commands that must be fast
 decision_log       explains those decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
 start_point        chooses the commit that an attempt starts from
-obsolete_attempts  whether a running attempt has become pointless
 checkpoint_sync    shares unfinished work with other devices
 budget             what the agents have spent, with estimates for runs that were cut short
 contention         how rival claims on a task or a tree take turns

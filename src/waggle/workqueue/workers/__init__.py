@@ -14,7 +14,6 @@ delivery            judges and publishes what an agent submitted
 idle_refresh        skips a rebuild of the branches that would change nothing
 auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge
-cleanup             removes directories that are no longer needed
 branch_gate         keeps the branch tested
 claim_order         which worker gets a task that several have claimed
 tree_claims         lets only one device test each of its trees

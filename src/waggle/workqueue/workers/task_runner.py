@@ -17,7 +17,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.runs import prompts
+from waggle.agents.runs import prompts, uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
@@ -45,10 +45,12 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.workers.background import to_waggle_error
-from waggle.workqueue.workers.cleanup import TASK_DIR_CHARS
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
+from waggle.worktree import run_dirs
 
+TASK_DIR_CHARS = 16
+"""The length of the task id prefix that names the directory of its attempts."""
 LEASE_S = 900
 """How long a worker keeps a task without renewing its claim."""
 REBASE_TIMEOUT_S = 600.0
@@ -377,3 +379,18 @@ def _may_be_chosen(candidate: BallotCandidate) -> bool:
     if verdict is None or candidate.rejected is not None:
         return False
     return verdict.is_accepted or verdict.awaits_review
+
+
+def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:
+    """Remove the directories of finished tasks, unless they hold files that no candidate has."""
+    for task in finished_tasks:
+        path = os.path.join(directory, task[:TASK_DIR_CHARS])
+        if not any(
+            uncaptured_files.read_uncaptured_work(os.path.join(path, name))
+            for name in _list_dir(path)
+        ):
+            run_dirs.remove_run_dir(path)
+
+
+def _list_dir(directory: str) -> list[str]:
+    return os.listdir(directory) if os.path.isdir(directory) else []

@@ -24,7 +24,6 @@ from waggle.workqueue.integration.model import Attempt, QueuedTask
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start, log_waiting_tasks
-from waggle.workqueue.scheduling.obsolete_attempts import explain_obsolete_attempt
 from waggle.workqueue.scheduling.scheduler import (
     JOIN_DELAY_MS,
     ScheduledTask,
@@ -37,13 +36,12 @@ from waggle.workqueue.scheduling.scheduler import (
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.start_point import find_start_point
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
-from waggle.workqueue.workers import cleanup
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.companion import CompanionRunner
-from waggle.workqueue.workers.running_attempts import RunningAttempts
+from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
-from waggle.workqueue.workers.task_runner import LEASE_S
+from waggle.workqueue.workers.task_runner import LEASE_S, remove_task_dirs
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
 
@@ -200,7 +198,7 @@ class Worker:
             for task, scheduled in snapshot.tasks.items()
             if scheduled.state in {"done", "failed", "dropped"} and task not in busy
         ]
-        cleanup.remove_task_dirs(self.attempts.options.directory, finished)
+        remove_task_dirs(self.attempts.options.directory, finished)
 
     async def _remove_old_environments(self, snapshot: Snapshot) -> None:
         """Delete the environments of trees that nothing will use again, while no tests run."""
