@@ -5,4 +5,5 @@ landing/        moving the target branch to the candidates that may land
 scheduling/     what a worker does next: which task, which agent and which start commit
 integration/    the integration branch: what is on it, what it is based on, and its tests
 settings/       the project's settings, and the options that add to them
+failure_counts  how often coordination failed, for `waggle stats`
 """
