@@ -42,7 +42,6 @@ from waggle.state.tasks import TaskAdd
 from waggle.store.identity import KEY_FILE, get_birth_time_ns
 from waggle.store.journal import Written
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
-from waggle.utils.sqlite import open_connections
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects
@@ -70,14 +69,12 @@ settings.load_profile(os.environ.get("WAGGLE_TESTS", "waggle"))
 def clean_up_test(
     request: pytest.FixtureRequest, tmp_path: Path, temporary_home: Path
 ) -> Iterator[None]:
-    """Close the connections that commands leave open for process exit, and free the test's files.
+    """Free the test's files.
 
     A failed test keeps its files. The directories stay, so that no later test gets the same path.
     """
     failures_before = request.session.testsfailed
     yield
-    while open_connections:
-        open_connections.pop().close()
     if request.session.testsfailed == failures_before:
         for directory in (tmp_path, temporary_home):
             shutil.rmtree(directory, ignore_errors=True)

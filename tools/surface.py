@@ -19,6 +19,7 @@ from typing import Any
 
 import click
 from msgspec import Struct
+from tools.generators.mcp_schema import build_input_schema, build_output_schema
 
 import waggle
 from waggle import compat, shapes
@@ -30,7 +31,6 @@ from waggle.commands.operation import load_command
 from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 from waggle.log.entry import Body
 from waggle.mcp import tools
-from waggle.mcp.dispatch import build_input_schema, build_output_schema
 from waggle.store.config import Config
 from waggle.sync.zenoh import LiveSettings
 from waggle.utils.model import Model

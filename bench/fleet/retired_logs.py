@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from bench.speed.fixtures import run_git
 from waggle.log import segment
-from waggle.log.entry import encode_canonical, get_body_fields
+from waggle.log.entry import get_body_fields
 from waggle.log.invitations import Invitation, certify_replica
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import sign_message
@@ -41,7 +41,7 @@ class _LogWriter:
     def append(self, kind: str, by: Mapping[str, str], /, **fields: object) -> str:
         """Add an entry to the next segment and return its id."""
         self._seq += 1
-        body = encode_body(kind, by, fields, encode=encode_canonical)
+        body = encode_body(kind, by, fields)
         line = prepend_timestamp((self._now_ms << 16) + self._seq, body)
         self._pending.append((kind, line))
         self._last_id = compute_next_hash(self._last_id, line)

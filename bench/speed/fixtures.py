@@ -13,7 +13,7 @@ from pathlib import Path
 from waggle import system
 from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
-from waggle.log.entry import Agent, encode_canonical, get_body_fields
+from waggle.log.entry import Agent, get_body_fields
 from waggle.log.line import encode_body
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.votes import Vote
@@ -133,9 +133,7 @@ def pick_score(rng: random.Random) -> int:
 
 def encode_vote(by: Agent, vote: Vote) -> PendingLine:
     """Encode a vote as the space does."""
-    return PendingLine(
-        encode_body(vote.KIND, by.fields(), get_body_fields(vote), encode=encode_canonical)
-    )
+    return PendingLine(encode_body(vote.KIND, by.fields(), get_body_fields(vote)))
 
 
 def create_poll(space: LocalSpace, tasks: int, candidates: int, voters: int, families: int) -> Poll:

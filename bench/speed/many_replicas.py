@@ -9,7 +9,7 @@ import pygit2
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from bench.speed import fixtures
-from waggle.log.entry import encode_canonical, get_body_fields
+from waggle.log.entry import get_body_fields
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.segment import (
     ENTRIES_FILE,
@@ -52,9 +52,7 @@ def _write_log(repository: pygit2.Repository, number: int, now_ms: int) -> tuple
     task = TaskAdd(title=f"task of replica {number}")
     entry = prepend_timestamp(
         now_ms << 16,
-        encode_body(
-            task.KIND, fixtures.ANN.fields(), get_body_fields(task), encode=encode_canonical
-        ),
+        encode_body(task.KIND, fixtures.ANN.fields(), get_body_fields(task)),
     )
     tree = repository.TreeBuilder()
     tree.insert(ENTRIES_FILE, repository.create_blob(entry + b"\n"), pygit2.GIT_FILEMODE_BLOB)

@@ -27,8 +27,8 @@ def main() -> None:
 
         invitation_secret.withhold_at_startup()
     gc.set_threshold(GC_THRESHOLD_OBJECTS)
-    # On Windows, the full CLI prints help and refuses to run commands.
-    status = (_run_full_cli if sys.platform == "win32" else _dispatch)(sys.argv[1:])
+    # On Windows, the CLI prints help and refuses to run commands.
+    status = (_run_locally if sys.platform == "win32" else _dispatch)(sys.argv[1:])
     from waggle import system
 
     status = system.finalize_exit_status(status)
@@ -65,8 +65,7 @@ def _reexec_if_needed() -> None:
 
 
 def _dispatch(arguments: Sequence[str]) -> int:
-    """Run a command through the broker, the fast path for simple votes, or the full CLI."""
-    status = None
+    """Run a command through the broker if there is one, and otherwise in this process."""
     if "-C" in arguments or "WAGGLE_REPO" in os.environ:
         from waggle.cli import chdir
 
@@ -91,22 +90,12 @@ def _dispatch(arguments: Sequence[str]) -> int:
         from waggle.broker import client
 
         status = client.forward_to_broker(broker_path, arguments)
-    if status is None and arguments[:1] == ["vote"]:
-        from waggle.cli import fast_vote
-
-        status = fast_vote.try_fast_vote(arguments[1:])
-    if status is not None:
-        return status
-    if arguments[:1] == ["mcp"]:
-        from waggle.mcp import stdio
-
-        if stdio.will_arguments_start_server(arguments[1:]):
-            # answers the client while the remaining modules load
-            stdio.start_serving_stdio_client()
-    return _run_full_cli(arguments)
+        if status is not None:
+            return status
+    return _run_locally(arguments)
 
 
-def _run_full_cli(arguments: Sequence[str]) -> int:
+def _run_locally(arguments: Sequence[str]) -> int:
     import waggle.cli.main
 
     return waggle.cli.main.main(arguments)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from errno import EACCES, EDQUOT, EIO, ENOSPC, EROFS
 
-TYPE_CHECKING = False  # avoids importing `typing` on the fast vote path
+TYPE_CHECKING = False  # a command that the broker runs does not import `typing`
 if TYPE_CHECKING:
     from typing import Literal, TypeAlias
 

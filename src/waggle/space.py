@@ -19,11 +19,11 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.chain import Head
-from waggle.log.entry import Agent, Body, encode_canonical, get_body_fields, validate_body
+from waggle.log.entry import Agent, Body, get_body_fields, validate_body
 from waggle.log.line import encode_body, to_line_key
 from waggle.logstore.live_buffer import LiveBuffer
 from waggle.logstore.reader import DamagedLineError, LogReader
-from waggle.secretscan.local_values import LocalSecrets, is_line_of_ordinary_words
+from waggle.secretscan.local_values import LocalSecrets
 from waggle.store import config, identity
 from waggle.store.identity import Identity
 from waggle.store.journal import ClockAheadError, Journal, PendingLine, Written
@@ -31,7 +31,7 @@ from waggle.utils.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_m
 from waggle.utils.ids import validate_space_name
 from waggle.utils.sqlite import hold_lock, is_unwritable_error
 from waggle.view import pools
-from waggle.view.fast_read import get_accepted_seqs
+from waggle.view.accepted_vector import get_accepted_seqs
 from waggle.view.trust import TrustPolicy, count_unaccepted_entries, load_decisions
 from waggle.view.updater import AcceptedEntries, ViewUpdater
 from waggle.view.view import Fold, View
@@ -130,12 +130,6 @@ class LocalSpace:
         """Read the live buffer through its writer's connection, which sees its own writes."""
         self.live_buffer.close()
         self.live_buffer = self.updater.reader.live_buffer = live_buffer
-
-    def defer_close(self) -> None:
-        """Leave the files open until the process exits. The process must not fork afterwards."""
-        self.journal.defer_close()
-        self.live_buffer.close()
-        self.view.keep_open_until_exit()
 
     def __enter__(self) -> Self:
         return self
@@ -292,9 +286,7 @@ class LocalSpace:
         for path, data in draft.content.items():
             _validate_attachment(path, data, self.config.content_bytes_max)
         kind, key = draft.body.KIND, to_line_key(draft.key)
-        encoded = encode_body(
-            kind, author, get_body_fields(draft.body), key=key, encode=encode_canonical
-        )
+        encoded = encode_body(kind, author, get_body_fields(draft.body), key=key)
         validate_body(self.updater.decoders[kind], encoded)
         return PendingLine(encoded, draft.key, draft.content, draft.commits)
 
@@ -309,11 +301,7 @@ class LocalSpace:
     def _quarantine_if_secret(
         self, draft: Draft, item: PendingLine, local_secrets: Mapping[str, str]
     ) -> None:
-        texts = [
-            field
-            for field in _iter_free_texts(draft.body)
-            if local_secrets or not is_line_of_ordinary_words(field[1])
-        ]
+        texts = list(_iter_free_texts(draft.body))
         if not (texts or local_secrets or draft.diff or draft.content):
             return
         from waggle.secretscan.scanner import find_local_secrets, scan_diff, scan_text

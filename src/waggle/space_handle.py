@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 from waggle.space import LocalSpace
 from waggle.store.journal import JOURNAL_FILE
-from waggle.view.fast_read import VIEW_DIR
+from waggle.view.view import VIEW_DIR
 
 
 class SpaceHandle:

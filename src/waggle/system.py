@@ -61,7 +61,7 @@ def raise_open_files_limit() -> None:
 def create_runtime() -> Runtime:
     """Return the real clock and randomness. Every interface calls this before it does anything."""
     require_supported_platform()
-    from waggle.space import Runtime  # imported lazily because a fast vote opens no space
+    from waggle.space import Runtime  # imported lazily: the broker's client opens no space
 
     return Runtime(now_ms=now_ms, entropy=os.urandom)
 

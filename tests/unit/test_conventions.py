@@ -246,27 +246,6 @@ def test_no_program_is_run_whose_options_differ_between_systems() -> None:
 # --- imports -----------------------------------------------------------------------------------
 
 
-HEAVY = (
-    "msgspec", "pygit2", "cryptography", "click", "rich", "dataclasses", "subprocess", "pathlib",
-    "typing", "asyncio", "psutil", "inspect",
-)  # fmt: skip
-
-
-def test_fast_vote_imports_nothing_heavy() -> None:
-    code = (
-        "import sys\n"
-        "before = set(sys.modules)\n"
-        "import waggle.__main__, waggle.cli.fast_vote\n"
-        f"heavy = [name for name in {HEAVY!r} if name in sys.modules and name not in before]\n"
-        "print(*heavy)"
-    )
-    process = subprocess.run(
-        [sys.executable, "-S", "-c", code],
-        env={"PYTHONPATH": str(ROOT / "src")}, capture_output=True, text=True, check=True,
-    )  # fmt: skip
-    assert process.stdout.split() == []
-
-
 def test_small_commands_import_no_unused_library() -> None:
     code = (
         "import sys, waggle.cli.main\n"
@@ -281,6 +260,18 @@ def test_small_commands_import_no_unused_library() -> None:
         [sys.executable, "-c", code], capture_output=True, text=True, check=True
     )
     assert process.stdout.split() == []
+
+
+def test_parsing_loads_only_the_named_command() -> None:
+    code = (
+        "import sys\n"
+        "from waggle.cli.click_app import parse_with_click\n"
+        "parse_with_click(['task', 'list'])\n"
+        "print(*sys.modules)"
+    )
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert "waggle.commands.tasks.listing" in loaded
+    assert not {"waggle.commands.tasks.claims", "waggle.commands.results.vote"} & {*loaded}
 
 
 def test_public_names_in_all_exist() -> None:

@@ -103,7 +103,7 @@ def test_help_and_version_work_on_windows(tmp_path: Path, option: str) -> None:
 
 
 @pytest.mark.parametrize("arguments", [("vote", "abcd"), ("mcp",)])
-def test_fast_paths_point_to_wsl_on_windows(tmp_path: Path, arguments: tuple[str, ...]) -> None:
+def test_commands_point_to_wsl_on_windows(tmp_path: Path, arguments: tuple[str, ...]) -> None:
     ran = run_as("win32", RUN_CLI, *arguments, cwd=tmp_path)
     assert ran.returncode
     assert "WSL2" in ran.stderr

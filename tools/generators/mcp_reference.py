@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from tools.generators.markdown import format_table
+from tools.generators.mcp_schema import build_input_schema
 
 from waggle.commands.operation import Tool
 from waggle.commands.registry import LONG
-from waggle.mcp.dispatch import build_input_schema
 from waggle.mcp.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
 
 _PAGE = """\

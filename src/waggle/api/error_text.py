@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from keyword import iskeyword
 
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli.click_app import try_parse_command
 from waggle.commands.operation import AnyOperation
 from waggle.commands.parameters import (
     Parameter,
@@ -119,7 +119,7 @@ def format_python_call(command: str) -> str:
 
 def _parse_command(command: str) -> ParsedCommand | None:
     try:
-        return try_parse_without_click(shlex.split(command)[1:])
+        return try_parse_command(shlex.split(command)[1:])
     except ValueError:  # an unclosed quote
         return None
 

@@ -222,9 +222,9 @@ async def _hold_lock_if_requested(
     writer: asyncio.StreamWriter,
 ) -> bool:
     """Hold a lock until the agent or the race ends. Return False if `argv` requests none."""
-    from waggle.cli.fast_parser import try_parse_without_click
+    from waggle.cli.click_app import try_parse_command
 
-    parsed = try_parse_without_click(argv)
+    parsed = try_parse_command(argv)
     if parsed is None or parsed.values["space"] not in {None, agent.space}:
         return False
     values = parsed.values

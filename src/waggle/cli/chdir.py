@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 
 from waggle.errors import WaggleError
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 REPO_VARIABLE = "WAGGLE_REPO"
 _AGENT_RUN_VARIABLES = ("WAGGLE_RUN", "WAGGLE_REPOSITORY")

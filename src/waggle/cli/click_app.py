@@ -1,7 +1,4 @@
-"""The commands as a click application, used for help, completion and usage errors.
-
-Simple command lines are parsed without click; see fast_parser.py.
-"""
+"""The commands as a click application. Only the command that is named gets loaded and built."""
 
 from __future__ import annotations
 
@@ -160,13 +157,17 @@ def build_click_command(operation: AnyOperation) -> click.Command:
     return Command(**settings)
 
 
+def _find_command_name(arguments: Sequence[str]) -> str | None:
+    prefixes = [" ".join(arguments[:count]) for count in (2, 1)]
+    return next((prefix for prefix in prefixes if prefix in COMMAND_NAMES), None)
+
+
 def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> WaggleError:
     """Convert a click usage error to a WaggleError.
 
     The hint gives an example or suggests similar commands, so the user need not open the help.
     """
-    prefixes = [" ".join(arguments[:count]) for count in (2, 1)]
-    name = next((prefix for prefix in prefixes if prefix in COMMAND_NAMES), None)
+    name = _find_command_name(arguments)
     if name is not None:
         next_step = (
             f"Example: `{load_command(name).example}`. Run `waggle {name} --help` for all options."
@@ -378,3 +379,17 @@ def parse_with_click(arguments: Sequence[str]) -> ParsedCommand | int:
         return 0
     except click.UsageError as error:
         raise _convert_usage_error(error, arguments) from error
+
+
+def try_parse_command(arguments: Sequence[str]) -> ParsedCommand | None:
+    """Parse a command line without printing. Return None if it is invalid or asks for help."""
+    name = _find_command_name(arguments)
+    if name is None:
+        return None
+    command, rest = build_click_command(load_command(name)), arguments[len(name.split()) :]
+    try:
+        with command.make_context(name, list(rest), help_option_names=[]) as context:
+            parsed: ParsedCommand = command.invoke(context)
+            return parsed
+    except click.UsageError:
+        return None  # the caller keeps the line as it is, and running it reports the error

@@ -24,7 +24,8 @@ from waggle.ranking import candidates
 from waggle.state import task_lists, tasks
 from waggle.utils.ids import validate_space_name
 from waggle.utils.sqlite import open_connection
-from waggle.view import fast_read
+from waggle.view import accepted_vector
+from waggle.view.view import VIEW_DIR, get_view_path
 
 ITEMS_MAX = 50
 _HELP_CHARS = 60
@@ -71,7 +72,7 @@ def _complete_from_store(
 
 
 def _complete_spaces(store_dir: str, _space: str, incomplete: str) -> Items:
-    files = os.listdir(os.path.join(store_dir, "view"))
+    files = os.listdir(os.path.join(store_dir, VIEW_DIR))
     names = sorted(name.removesuffix(".db") for name in files if name.endswith(".db"))
     matches = [name for name in names if name.startswith(incomplete)]
     return [CompletionItem(validate_space_name(name)) for name in matches[:ITEMS_MAX]]
@@ -79,7 +80,7 @@ def _complete_spaces(store_dir: str, _space: str, incomplete: str) -> Items:
 
 def _complete_ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[str]) -> Items:
     """Return abbreviated ids that start with `incomplete`, with their titles as help text."""
-    path = fast_read.get_view_path(store_dir, space)
+    path = get_view_path(store_dir, space)
     if not os.path.exists(path):
         return []
     prefix = incomplete.lower()
@@ -107,7 +108,7 @@ def _find_candidates(view: sqlite3.Connection, prefix: str) -> list[tuple[str, s
 
 
 def _find_replicas(view: sqlite3.Connection, prefix: str) -> list[tuple[str, str]]:
-    replicas = (replica for replica, *_ in fast_read.iter_accepted_heads(view))
+    replicas = (replica for replica, *_ in accepted_vector.iter_accepted_heads(view))
     return [(replica, "") for replica in replicas if replica.startswith(prefix)][:ITEMS_MAX]
 
 

@@ -1,8 +1,4 @@
-"""The `waggle` command: parse the command line, run the command and print its result.
-
-Simple command lines are parsed without click, which takes longer to import than most commands take
-to run.
-"""
+"""The `waggle` command: parse the command line, run the command and print its result."""
 
 from __future__ import annotations
 
@@ -12,11 +8,12 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
+import click
 import msgspec
 from msgspec import Struct
 
 from waggle import system
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli import click_app
 from waggle.commands.context import Context
 from waggle.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
 from waggle.commands.parameters import ParsedCommand
@@ -36,12 +33,10 @@ ContextFactory = Callable[..., Context]
 
 
 def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed on to Context
-    """Create a context in the current directory, for a process that exits after the command."""
-    context = Context(
+    """Create a context in the current directory."""
+    return Context(
         cwd=system.get_cwd(), environ=os.environ, runtime=system.create_runtime(), **options
     )
-    context.exits_after = True
-    return context
 
 
 def main(argv: Sequence[str]) -> int:
@@ -50,7 +45,7 @@ def main(argv: Sequence[str]) -> int:
     reset_signals_for_children()
     system.raise_open_files_limit()
     if COMPLETION_VARIABLE in os.environ:
-        from waggle.cli import click_app, completion
+        from waggle.cli import completion
 
         return completion.handle_completion_request(click_app.build_root_group(), os.environ)
     return run_command_line(argv, may_log=True)
@@ -68,11 +63,7 @@ def run_command_line(
     agent what runs outside its sandbox.
     """
     try:
-        parsed: ParsedCommand | int | None = try_parse_without_click(argv)
-        if parsed is None:
-            from waggle.cli import click_app
-
-            parsed = click_app.parse_with_click(argv)
+        parsed = click_app.parse_with_click(argv)
         if isinstance(parsed, int):
             return parsed
         if may_log and parsed.values["verbose"]:
@@ -201,8 +192,6 @@ def _enable_prompts(context: Context, stop_live_display: Callable[[], None]) -> 
 
 def _prompt_confirmation(question: str) -> bool:
     """Ask a yes/no question on the terminal. The default is no."""
-    import click  # imported lazily because few commands prompt
-
     rows = "\n".join(map(replace_control_chars, question.splitlines()))
     try:
         return click.confirm(rows, default=False, err=True)
@@ -212,8 +201,6 @@ def _prompt_confirmation(question: str) -> bool:
 
 def _prompt_digit(question: str, maximum: int) -> int | None:
     """Read one key from the terminal. Return its digit if in range, and None otherwise."""
-    import click
-
     for row in question.splitlines():
         click.echo(replace_control_chars(row), err=True)
     key = click.getchar(echo=False)

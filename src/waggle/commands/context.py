@@ -108,8 +108,6 @@ class Context:
 
     max_wait_s: float = math.inf
     """The longest time that the command may wait for data that has not arrived yet."""
-    exits_after: bool = False
-    """Whether the process exits after this command."""
 
     def __init__(  # noqa: PLR0913 - each argument is an independent setting
         self,
@@ -557,9 +555,5 @@ class Context:
         raise make_key_reused_error(self.key or "", written.id)
 
     def close(self) -> None:
-        if self._space is None or self._space_is_borrowed:
-            return
-        if self.exits_after:
-            self._space.defer_close()
-        else:
+        if self._space is not None and not self._space_is_borrowed:
             self._space.close()

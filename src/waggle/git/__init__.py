@@ -4,8 +4,6 @@ locate          find the repository of a path without running git
 repo            the interface for objects and refs
 libgit2         its on-disk implementation
 subprocess_git  run the git executable
-config_files    tell whether the configuration may have changed
-loose_ref       advance the ref of this replica without running git
 private_refs    refs that are never pushed
 permissions     apply core.sharedRepository
 pack            write packfiles

@@ -9,7 +9,7 @@ waggle process wrote it. It is therefore read and compared before it is reused, 
 rest.
 
 Importing libgit2 takes longer than running a small command, so it is loaded only for writes and for
-many reads from packs.
+reads from packs.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ import re
 import zlib
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
+from hashlib import sha1
 from typing import TYPE_CHECKING, cast
 
 from waggle.errors import WaggleError
@@ -28,7 +29,6 @@ from waggle.git.permissions import (
     share_object_directories,
     share_paths,
 )
-from waggle.git.private_refs import may_have_refs
 from waggle.git.repo import PUBLISHED_REF_PREFIXES, ObjectType, Repo
 from waggle.git.subprocess_git import (
     ZERO_OID,
@@ -43,13 +43,6 @@ from waggle.utils.ids import is_hex
 
 if TYPE_CHECKING:
     import pygit2
-
-
-def _compute_sha1(data: bytes) -> str:
-    """Return the SHA-1 of `data`. hashlib is imported lazily because it loads OpenSSL."""
-    from hashlib import sha1
-
-    return sha1(data, usedforsecurity=False).hexdigest()
 
 
 class LibgitRefs:
@@ -71,10 +64,6 @@ class LibgitRefs:
         )  # names may contain other line breaks
         pairs = (row.split(" ", 1) for row in rows if row)
         return {name: oid for oid, name in pairs}
-
-    def list_refs_likely_absent(self, *prefixes: str) -> dict[str, str]:
-        """List refs like `list_refs`, but without running git if none can exist."""
-        return self.list_refs(*prefixes) if may_have_refs(self._common_dir, *prefixes) else {}
 
     def get(self, name: str) -> str | None:
         """Return the object id of a ref, or None if it is missing or its file is corrupt."""
@@ -157,8 +146,6 @@ _KINDS: tuple[ObjectType, ...] = ("commit", "tree", "blob", "tag")
 """In the order of libgit2's type codes, which start at 1."""
 _HEADER_BYTES = 64
 """An upper bound for the header of a loose object (`blob 123` and a NUL)."""
-_CAT_FILE_READS_MAX = 8
-"""The number of packed objects to read with `git cat-file` before loading libgit2."""
 _KEEP_MARKER = "waggle-carries"
 """The first word in the `.keep` file of waggle's packs, followed by the pinned commit ids."""
 
@@ -173,7 +160,6 @@ class Objects(Repo):
         self.refs = LibgitRefs(common_dir, self.git)
         self._written: list[str] = []
         self._reused: list[str] = []
-        self._cat_file_reads = 0
 
     @cached_property
     def library(self) -> pygit2.Repository:
@@ -208,7 +194,7 @@ class Objects(Repo):
     def write_object(self, kind: ObjectType, data: bytes) -> str:
         """Write an object and return its id. Raise `environment` if the write fails."""
         header = b"%b %d\0" % (kind.encode(), len(data))
-        oid = _compute_sha1(header + data)
+        oid = sha1(header + data, usedforsecurity=False).hexdigest()
         for attempts_left in reversed(range(_WRITE_ATTEMPTS)):
             try:
                 if self._has_intact_object(oid, data):
@@ -281,16 +267,7 @@ class Objects(Repo):
         if not is_hex(oid, OID_CHARS):
             raise MissingObjectError(oid)  # the id is untrusted and would become a path
         loose = self._read_loose(oid, bytes_max)
-        if loose is not None:
-            return loose
-        if (
-            "library" not in vars(self)
-            and self._cat_file_reads < _CAT_FILE_READS_MAX
-            and not self._is_partial_clone
-        ):
-            self._cat_file_reads += 1
-            return self._read_with_git(oid, bytes_max)
-        return self._read_packed(oid, bytes_max)
+        return loose or self._read_packed(oid, bytes_max)
 
     def _read_packed(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
         import pygit2
@@ -329,19 +306,10 @@ class Objects(Repo):
             decompressed = zlib.decompress(compressed)
         except zlib.error:
             return self._read_with_git(oid, bytes_max)  # truncated, but a pack may have a copy
-        if _compute_sha1(decompressed) != oid:
+        if sha1(decompressed, usedforsecurity=False).hexdigest() != oid:
             return self._read_with_git(oid, bytes_max)
         header, _, data = decompressed.partition(b"\0")
         return cast("ObjectType", header.partition(b" ")[0].decode()), data
-
-    @cached_property
-    def _is_partial_clone(self) -> bool:
-        """Whether git might fetch a missing object instead of reporting it as missing.
-
-        GIT_NO_LAZY_FETCH prevents that, but only since git 2.45.
-        """
-        with open(os.path.join(self.common_dir, "config"), "rb") as file:
-            return re.search(rb"(?i)promisor|partialclone|\[include", file.read()) is not None
 
     def _read_with_git(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
         """Read an object with `git cat-file`, checking its size first if there is a limit."""

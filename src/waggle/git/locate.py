@@ -1,4 +1,4 @@
-"""Find the repository that contains a path without running git, so a vote needs only one process.
+"""Find the repository that contains a path without running git.
 
 This follows gitrepository-layout(5): a `.git` directory, a `.git` file that points to one
 (worktrees, submodules), a bare repository, `commondir` for linked worktrees, and GIT_DIR.
@@ -7,13 +7,9 @@ This follows gitrepository-layout(5): a `.git` directory, a `.git` file that poi
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 
 from waggle.errors import WaggleError
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 STORE_DIR = "waggle"
 ARCHIVE_DIR = "_archive"

@@ -1,13 +1,8 @@
-"""Naming and detection of private refs, which are never pushed.
-
-Read-only commands use this module without importing the rest of the git package.
-"""
+"""The names of private refs, which are never pushed."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
@@ -36,7 +31,7 @@ def format_private_ref(kind: PrivateKind, *parts: str) -> str:
 def list_private_refs(refs: Refs, kind: PrivateKind, *parts: str) -> dict[str, str]:
     """Return the private refs whose names start with `parts`, mapping names to object ids."""
     return select_private_refs(
-        refs.list_refs_likely_absent(*get_private_ref_patterns(kind, *parts)), kind, *parts
+        refs.list_refs(*get_private_ref_patterns(kind, *parts)), kind, *parts
     )
 
 
@@ -81,21 +76,3 @@ def migrate_legacy_refs(refs: Refs, all_refs: Mapping[str, str]) -> None:
 
 def _to_comma_separated_ref_name(name: str) -> str:
     return "refs/" + name.removeprefix("refs/").replace("/", ",")
-
-
-def may_have_refs(common_dir: str, *prefixes: str) -> bool:
-    """Return whether refs with any of `prefixes` may exist, without running git."""
-    return any(_may_have_prefix(common_dir, prefix.partition("*")[0]) for prefix in prefixes)
-
-
-def _may_have_prefix(common_dir: str, prefix: str) -> bool:
-    """Check one prefix. Read packed-refs last, as git packs a ref before deleting its file."""
-    directory, _, name = os.path.join(common_dir, *prefix.split("/")).rpartition(os.sep)
-    with suppress(FileNotFoundError, NotADirectoryError):  # no loose refs
-        if any(entry.startswith(name) for entry in os.listdir(directory)):
-            return True
-    # A missing file means that no refs are packed.
-    with suppress(FileNotFoundError), open(os.path.join(common_dir, "packed-refs"), "rb") as file:
-        if os.fsencode(f" {prefix}") in file.read():
-            return True
-    return os.path.exists(os.path.join(common_dir, "reftable"))

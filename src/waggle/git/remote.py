@@ -118,7 +118,7 @@ class _RemoteUrls(Struct):
 def _list_configured_remotes(git: Git) -> dict[str, _RemoteUrls]:
     """Return the remotes in git's configuration, by name."""
     configured: dict[str, _RemoteUrls] = {}
-    for row in filter(None, git.query_config("remote", "-v").split("\n")):
+    for row in filter(None, git.run_text("remote", "-v").split("\n")):
         name, _, rest = row.partition("\t")
         urls = configured.setdefault(name, _RemoteUrls())
         url, _, direction = rest.partition(" (")

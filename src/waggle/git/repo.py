@@ -36,10 +36,6 @@ class Refs(Protocol):
         """
 
     @abstractmethod
-    def list_refs_likely_absent(self, *prefixes: str) -> dict[str, str]:
-        """List refs like `list_refs`, optimized for the common case that there are none."""
-
-    @abstractmethod
     def get(self, name: str) -> str | None: ...
 
     @abstractmethod

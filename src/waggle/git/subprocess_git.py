@@ -216,7 +216,6 @@ class Git:
         self.git_dir = git_dir
         self.work_tree = work_tree
         self.environ = build_git_environment(os.environ if environ is None else environ)
-        self._config_answers: dict[tuple[str, ...], tuple[list[bytes] | None, str]] = {}
 
     def build_command(self, args: Sequence[str]) -> list[str]:
         location_args = [f"--git-dir={self.git_dir}"]
@@ -306,21 +305,6 @@ class Git:
             .decode(errors="surrogateescape")
             .rstrip("\n")
         )
-
-    def query_config(self, *args: str) -> str:
-        """Run a command whose output depends only on git's configuration, like `run_text`.
-
-        The output is reused for as long as the configuration files have the same content.
-        """
-        from waggle.git.config_files import read_config_files  # most commands do not need it
-
-        files = read_config_files(self.git_dir, self.environ)
-        known_files, output = self._config_answers.get(args, (None, ""))
-        if files is None or files != known_files:
-            output = self.run_text(*args)
-            if files == read_config_files(self.git_dir, self.environ):
-                self._config_answers[args] = files, output
-        return output
 
     def resolve_commit(self, revision: str) -> str:
         """Return the id of the commit that `revision` names, or raise `not_found`."""

@@ -142,7 +142,6 @@ class GitLedger(Ledger):
         The successor of a closed ledger is a different ledger with its own history.
         """
         objects = self._space.objects
-        _ = objects.library  # load libgit2, or reading packed objects would start git for each one
         tip = objects.refs.get(self._verified_ref)
         return None if tip is None or self._read_metadata(tip).closed else tip
 

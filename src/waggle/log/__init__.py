@@ -7,7 +7,7 @@ stored as one signed git commit. Each log has a single writer, so there is nothi
 agree on. Replication only copies, and two copies can differ only in length, unless the writer
 equivocated, which two signatures over different hashes at the same seq prove.
 
-  line           the format of a line and how it is encoded (has almost no imports)
+  line           the format of a line and how it is encoded
   entry          lines as typed values; kinds are registered, and unknown ones are preserved
   chain          validation of consecutive lines (hash, sequence, time, limits) and admission
   segment        segments as commit messages and trees

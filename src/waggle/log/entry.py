@@ -117,7 +117,7 @@ def format_writer(writer: str, local_replica: str = "") -> str:
 
 _DEVICE_SUFFIX_PATTERN = rf"@[0-9a-f]{{{DEVICE_CHARS}}}\s*\Z"
 encode_canonical: Callable[[object], bytes] = msgspec.json.Encoder(order="sorted").encode
-"""Encodes canonical JSON, with the same result as `waggle.log.line.encode_canonical` but faster."""
+"""Encodes canonical JSON; see line.py."""
 _KIND_PATTERN = re.compile(r"[a-z]+(\.[a-z_]+)+")
 ENVELOPE_FIELDS = frozenset({"at", "by", "kind", "key", "was"})
 _NEWLINE = ord("\n")

@@ -1,4 +1,4 @@
-"""Encode log lines as canonical JSON, with few imports so that votes stay fast.
+"""Encode log lines as canonical JSON.
 
 Canonical JSON has sorted keys, no whitespace, UTF-8, and integers but no floats. Lines are stored
 and hashed exactly as written and never re-encoded, so only the writer has to be canonical. Every
@@ -9,23 +9,12 @@ before the journal was locked.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 
 from waggle.errors import WaggleError
+from waggle.log.entry import encode_canonical
 from waggle.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
 from waggle.utils.ids import blake2b
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-_encoder = json.JSONEncoder(
-    sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False
-)
-
-
-def encode_canonical(value: object) -> bytes:
-    """Encode `value` as canonical JSON. `waggle.log.entry.encode_canonical` is equivalent."""
-    return _encoder.encode(value).encode()
 
 
 def validate_name(label: str, text: str) -> str:
@@ -107,7 +96,6 @@ def encode_body(
     *,
     key: str | None = None,
     was: str | None = None,
-    encode: Callable[[object], bytes] = encode_canonical,
 ) -> bytes:
     """Encode everything in a line except its timestamp. Raise `limit` if it would be too long."""
     line_fields: dict[str, object] = {**fields, "by": by, "kind": kind}
@@ -116,7 +104,7 @@ def encode_body(
     if was is not None:
         line_fields["was"] = was
     try:
-        encoded = encode(line_fields)
+        encoded = encode_canonical(line_fields)
     except UnicodeEncodeError as error:
         raise WaggleError(
             "invalid",

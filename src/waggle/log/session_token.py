@@ -8,19 +8,15 @@ caught up. Within one store both guarantees always hold, because every read upda
 
 For each log, a token contains a seq and a prefix of the id at that seq. An id covers all earlier
 entries, so a log that was forked or rewritten from a backup is never mistaken for the original.
-This module has almost no imports, because votes return tokens too.
 """
 
 from __future__ import annotations
 
 import binascii
+from collections.abc import Mapping
 
 from waggle.errors import WaggleError
 from waggle.utils.ids import REPLICA_CHARS
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 TOKEN_PREFIX = "w1."  # noqa: S105 - a format marker, not a secret
 ID_PREFIX_CHARS = 8
@@ -64,16 +60,6 @@ def decode_token(token: str) -> dict[str, tuple[int, str]]:
     if len(vector) != count or encode_token(vector) != token:
         raise _make_invalid_token_error(token)
     return vector
-
-
-def merge_vectors(
-    first: Mapping[str, tuple[int, str]], second: Mapping[str, tuple[int, str]]
-) -> dict[str, tuple[int, str]]:
-    """Return the smallest vector that dominates both, with the larger seq for each log."""
-    merged = dict(first)
-    for replica, position in second.items():
-        merged[replica] = max(position, merged.get(replica, position))
-    return merged
 
 
 def _make_invalid_token_error(token: str) -> WaggleError:

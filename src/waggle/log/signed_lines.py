@@ -56,7 +56,7 @@ class SignedHead(Struct, frozen=True, kw_only=True, array_like=True):
 class SignedLines(Struct, frozen=True, kw_only=True, array_like=True):
     """Consecutive lines of one log, from the seq `first` up to the signed head.
 
-    Invariant after `verify_signed_lines`: there are `head.seq - first + 1` lines, and at least one.
+    After `check_message_limits`, there are `head.seq - first + 1` lines, and at least one.
     Only a reader who has the log up to `first` can check that they produce `head.hash`, using
     `waggle.log.chain.parse_lines_until_invalid`.
     """
@@ -139,12 +139,6 @@ def verify_signed_head(head: SignedHead) -> None:
     """Raise ValueError with the reason unless `head` is signed by the replica that it names."""
     payload = build_head_payload(head.space, head.replica, head.seq, head.hash)
     verify_replica_signature(head.replica, head.key, head.signature, payload)
-
-
-def verify_signed_lines(message: SignedLines) -> None:
-    """Raise ValueError with the reason unless `message` is within limits and validly signed."""
-    check_message_limits(message)
-    verify_signed_head(message.head)
 
 
 def check_message_limits(message: SignedLines) -> None:

@@ -81,7 +81,7 @@ class ArchiveReader:
 
     def list_local_archives(self, space: str) -> dict[str, str]:
         """Return this repository's archive refs for `space`, mapping names to commits."""
-        return self._objects.refs.list_refs_likely_absent(get_local_archive_dir(space))
+        return self._objects.refs.list_refs(get_local_archive_dir(space))
 
     def read_local_logs(self, space: str) -> dict[str, str]:
         """Return the logs that this repository's archives keep reachable, by replica."""

@@ -26,7 +26,6 @@ import msgspec
 from msgspec import Struct
 
 from waggle.errors import DamagedError, WaggleError
-from waggle.git.loose_ref import swap_loose_ref
 from waggle.git.private_refs import format_private_ref
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, GitFailedError, MissingObjectError
 from waggle.log.segment import (
@@ -404,10 +403,7 @@ class JournalCommitter:
                 )
             refused_ref = format_private_ref("refused", plan.space, self.journal.replica, current)
             self.objects.refs.set_ref(refused_ref, current)
-        store_dir = os.path.dirname(self.journal.path)
-        is_present = self.objects.is_object_readable(oid)  # git reports it if it was pruned
-        if not (current and is_present and swap_loose_ref(store_dir, name, oid, current)):
-            self.objects.refs.compare_and_swap(name, oid, current)
+        self.objects.refs.compare_and_swap(name, oid, current)
 
     def _is_own_segment(self, current: str, plan: SegmentPlan) -> bool:
         """Return whether a commit is a signed segment of this log. A rewritten commit is not."""

@@ -31,8 +31,6 @@ PROOFS_MAX = 1024
 """The most proofs that are stored. Anyone can create logs, and they must not fill the disk."""
 SIDE_LINES_BYTES_MAX = 64 * 1024
 """The size limit for the lines stored in one side of a proof."""
-COPIED_META_KEY = "copied"
-"""The journal `meta` key for the replica whose key another store was seen using."""
 _SCHEMA = (
     "CREATE TABLE IF NOT EXISTS proof(space TEXT, replica TEXT, seq INTEGER NOT NULL,"
     " proof BLOB NOT NULL, PRIMARY KEY(space, replica)) WITHOUT ROWID"
@@ -141,17 +139,3 @@ def load_proof(journal: Journal, log: LogKey) -> ForkProof | None:
             f"cannot read the proof that the log of {log[1][:12]} has two histories: {error}",
             "Run `waggle doctor`; entries that were already accepted are not affected.",
         ) from error
-
-
-def mark_store_copied(journal: Journal) -> None:
-    """Durably record that another store writes with this store's key.
-
-    The mark applies only to the current replica, so it ends when a new one is created. Errors are
-    the same as for `save_proof`.
-    """
-    journal.set_meta(COPIED_META_KEY, journal.replica)
-
-
-def is_store_marked_copied(journal: Journal) -> bool:
-    """Return whether another store was seen writing with this store's key."""
-    return journal.get_meta(COPIED_META_KEY) == journal.replica

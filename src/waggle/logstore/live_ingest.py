@@ -159,7 +159,6 @@ class LiveIngester(LiveBufferWriter):
             verify_signed_head(head)
         except ValueError as error:
             return _make_refused_outcome(str(error))
-        fork_proofs.mark_store_copied(self.journal)
         return MessageOutcome(
             status="copied", reason=f"another store wrote entry {head.seq} with this device's key"
         )

@@ -1,9 +1,9 @@
 """The server side of the Model Context Protocol: JSON-RPC messages and their responses.
 
 It serves both clients that start with an `initialize` handshake and clients that identify
-themselves in every request (2026-07-28). Clients send requests long before waggle has finished
-importing, so this module imports almost nothing and directly answers requests that need no store.
-Other requests wait until `Session.dispatcher` is set.
+themselves in every request (2026-07-28). Requests that need no store are answered immediately.
+The tool list comes from a generated file, because some clients wait only 2 seconds for it and
+building it would import every tool's command.
 
 https://modelcontextprotocol.io/specification
 """
@@ -13,17 +13,15 @@ from __future__ import annotations
 import json
 import os
 import threading
+from collections.abc import Callable, Sequence
 from itertools import count
+from typing import TYPE_CHECKING, Any
 
 from waggle import __version__
 from waggle.commands.registry import LONG
 from waggle.mcp.limits import find_exceeded_limit
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from typing import Any
-
     from waggle.agents.events import Event
     from waggle.mcp.dispatch import Dispatcher, ToolResult
     from waggle.mcp.tools import Resource

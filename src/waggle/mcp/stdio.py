@@ -1,25 +1,20 @@
-"""The stdio transport of the MCP server, which starts as soon as the process does.
+"""The stdio transport of the MCP server.
 
 A dedicated thread reads the client's messages. Commands block, so they run on the main thread,
-where signals are delivered. This module imports almost nothing because the client is waiting.
+where signals are delivered.
 """
 
 from __future__ import annotations
 
 import os
-import sys
 import threading
-from _queue import Empty, SimpleQueue
+from collections.abc import Callable
+from queue import Empty, SimpleQueue
+from typing import BinaryIO
 
 from waggle.mcp.limits import MESSAGE_BYTES_MAX
 from waggle.mcp.protocol import Session, load_schema_cache
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from typing import BinaryIO
-
-OPTIONS = frozenset({"--as", "--model", "--vendor", "--space"})
 _READ_BYTES = 64 * 1024
 SIGNAL_POLL_S = 1.0
 """The longest delay in handling a signal that arrives just before a wait starts. Python interrupts
@@ -86,25 +81,15 @@ class StdioClient:
             return  # the client has stopped reading
 
 
-_client: StdioClient | None = None
-
-
 def start_serving_stdio_client() -> StdioClient:
-    """Start serving the client on stdin and stdout. Later calls return the same client.
+    """Start serving the client on stdin and stdout.
 
     Any other output of this process or its children goes to stderr, and their stdin is empty.
     """
-    global _client  # noqa: PLW0603 - a process has only one stdin
-    if _client is None:
-        source, sink = os.fdopen(os.dup(0), "rb", _READ_BYTES), os.fdopen(os.dup(1), "wb", 0)
-        with open(os.devnull, "rb") as devnull:
-            os.dup2(devnull.fileno(), 0)
-        os.dup2(2, 1)
-        _client = StdioClient(source, sink)
-        threading.Thread(target=_client.forward_lines_to_session, daemon=True).start()
-    return _client
-
-
-def will_arguments_start_server(arguments: Sequence[str]) -> bool:
-    """Return whether `arguments` will certainly start the server: no help and no errors."""
-    return len(arguments) % 2 == 0 and OPTIONS.issuperset(arguments[::2]) and sys.stdin is not None
+    source, sink = os.fdopen(os.dup(0), "rb", _READ_BYTES), os.fdopen(os.dup(1), "wb", 0)
+    with open(os.devnull, "rb") as devnull:
+        os.dup2(devnull.fileno(), 0)
+    os.dup2(2, 1)
+    client = StdioClient(source, sink)
+    threading.Thread(target=client.forward_lines_to_session, daemon=True).start()
+    return client

@@ -13,7 +13,7 @@ from functools import cache
 import msgspec
 from msgspec import Struct
 
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli.click_app import try_parse_command
 from waggle.commands import parameters
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.registry import TOOLS
@@ -37,7 +37,7 @@ def format_tool_call(command: str) -> str:
     `waggle task take 3fa2b1c0` becomes `task_take {"task":"3fa2b1c0"}`.
     """
     try:
-        parsed = try_parse_without_click(shlex.split(command)[1:])
+        parsed = try_parse_command(shlex.split(command)[1:])
     except ValueError:  # an unclosed quote
         return command
     if parsed is None:

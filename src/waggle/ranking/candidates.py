@@ -12,7 +12,6 @@ from msgspec import Meta, Struct
 from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent
 from waggle.ranking.verdicts import Verdict, store_verdict
 from waggle.utils.ids import require_unique_match
-from waggle.view import fast_read
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 ATTACHED_COMMITS_MAX = 500
@@ -108,7 +107,7 @@ def get_unverified_writer_family(writer: str, claimed_model: str | None = None) 
 # Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
 # candidate's id, which the other ranking tables use as a foreign key.
 
-SCHEMA = f"""
+SCHEMA = """
 CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT NOT NULL,
   replica INTEGER NOT NULL, author INTEGER NOT NULL, family INTEGER NOT NULL, at INTEGER NOT NULL,
   commit_id TEXT, base TEXT, result TEXT NOT NULL, size INTEGER NOT NULL, tokens INTEGER,
@@ -119,7 +118,7 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
 CREATE INDEX candidate_task ON candidate(task);
 CREATE INDEX candidate_latest ON candidate(replica, at);
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
-{fast_read.build_candidate_view_sql("SELECT id FROM candidate")}"""
+"""
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
     " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"

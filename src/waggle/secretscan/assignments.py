@@ -10,12 +10,9 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
+from collections.abc import Iterator, Sequence
 
 from waggle.secretscan.local_values import is_secret_name, looks_random
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 CHUNK_CHARS_MAX = 8_192
 """A longer line is scanned in overlapping chunks of this size."""

@@ -5,17 +5,13 @@ that was given to the program or the project on this device, so everything appen
 against these values. A variable is considered secret because of its name (`DB_PASSWORD`, `apiKey`)
 or because it is a URL with a password, and only if its value is not an ordinary word.
 
-Votes are checked too, so this module must be fast. It imports neither msgspec nor regular
-expressions, and it rereads a directory or file only if it has changed.
+Every append is checked, so a directory or file is reread only if it has changed.
 """
 
 from __future__ import annotations
 
 import os
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 SECRET_CHARS_MIN = 8
 """A shorter value could appear in any text by chance."""
@@ -74,25 +70,6 @@ def looks_random(value: str) -> bool:
     return mixed and not is_address
 
 
-def is_line_of_ordinary_words(text: str) -> bool:
-    """Return whether `text` is one line of ordinary words, in which no rule can find a secret.
-
-    This is true for most titles and reasons, so the patterns need not be loaded for them.
-    """
-    return (
-        text.isascii()
-        and text.isprintable()
-        and not any(mark in text for mark in "=:@")
-        and all(map(_is_ordinary_word, text.split()))
-    )
-
-
-def _is_ordinary_word(word: str) -> bool:
-    return len(word) < SECRET_CHARS_MIN or (
-        len(word) < WORD_CHARS_MAX and word.strip(".,;!?").isalpha()
-    )
-
-
 class LocalSecrets:
     """This device's secret values, reloaded whenever they may have changed."""
 
@@ -111,10 +88,6 @@ class LocalSecrets:
         for path in self._list_env_paths():
             secrets.update(self._read_env_file_secrets(path))
         return secrets
-
-    def has_secret_in(self, text: str) -> bool:
-        """Return whether a single line of text contains any of the secrets."""
-        return any(value in text for value in self.get_variable_names_by_secret())
 
     def _list_env_paths(self) -> list[str]:
         """Return the `.env` files in the root of the working tree and its direct subdirectories."""

@@ -13,7 +13,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
         16,
-        "cf78be6a",
+        "71be8a1d",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),

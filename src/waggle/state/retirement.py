@@ -14,7 +14,7 @@ from waggle.log.entry import Agent, Body, Count, Entry
 from waggle.log.invitations import Replica
 from waggle.log.statements import SignedStatement
 from waggle.view import pools
-from waggle.view.fast_read import ACCEPTED_SEQ_JOIN_SQL
+from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.view import Tables
 
 if TYPE_CHECKING:

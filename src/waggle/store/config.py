@@ -6,7 +6,6 @@ import json
 import os
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any, Literal, TypeVar, get_args, get_origin
 
 import msgspec
@@ -19,7 +18,6 @@ from waggle.utils.files import decode_text, write_private_file
 from waggle.utils.ids import is_replica_id, validate_space_name
 from waggle.utils.parsing import (
     InputLimitError,
-    decode_json,
     parse_toml,
     read_limited,
 )
@@ -28,9 +26,6 @@ S = TypeVar("S", bound=Struct)
 CONFIG_FILE = "config.toml"
 CONFIG_BYTES_MAX = 256 * 1024
 """The maximum size of a settings file in the store."""
-CONFIG_CACHE_FILE = "config.json"
-"""A JSON cache of the parsed settings, which is faster to read and rebuilt when the text changes.
-"""
 # Compiled only when needed: every command imports this module, and few stores use these settings.
 _PUBLIC_KEY_PATTERN = r"(ssh-ed25519 [A-Za-z0-9+/]{68})(?:\s|$)"
 _REF_PREFIX_PATTERN = r"refs(/[A-Za-z0-9_][A-Za-z0-9_-]*)+"
@@ -68,13 +63,6 @@ class Config(Struct, frozen=True, kw_only=True):
     """Not a setting: the names in the file that this version does not recognize."""
 
 
-class _ConfigCache(Struct):
-    """The text of the config file and its parsed settings."""
-
-    text: str
-    settings: dict[str, Any]
-
-
 def parse_operator_key(text: str) -> str:
     """Return an operator's public key without its comment, or raise ValueError."""
     match = re.match(_PUBLIC_KEY_PATTERN, text.strip())
@@ -89,7 +77,7 @@ def load_config(store_dir: str) -> Config:
     try:
         with open(path, "rb") as file:
             text = decode_text(read_limited(file, CONFIG_BYTES_MAX))
-        return _build_config(_parse_toml_cached(store_dir, text))
+        return _build_config(parse_toml(text))
     except FileNotFoundError:
         return Config()
     except OSError as error:
@@ -102,22 +90,6 @@ def load_config(store_dir: str) -> Config:
         raise WaggleError("invalid", f"{path}: {error}", "Correct the file.") from error
     except ValueError as error:  # invalid TOML, UTF-8 or settings
         raise WaggleError("invalid", f"{path}: {error}", "Correct that line.") from error
-
-
-def _parse_toml_cached(store_dir: str, text: str) -> dict[str, Any]:
-    """Parse `text` as TOML, reusing the cached result if the text has not changed."""
-    path = os.path.join(store_dir, CONFIG_CACHE_FILE)
-    # A missing or corrupt cache is rebuilt.
-    with suppress(OSError, msgspec.DecodeError), open(path, "rb") as file:
-        cached = decode_json(file.read(), _ConfigCache)
-        if cached.text == text:
-            return cached.settings
-    parsed = _ConfigCache(text, parse_toml(text))
-    encoded = msgspec.json.encode(parsed)
-    if decode_json(encoded, _ConfigCache) == parsed:  # JSON cannot represent dates
-        with suppress(WaggleError):  # the cache is optional
-            write_private_file(path, encoded.decode())
-    return parsed.settings
 
 
 def _build_config(settings: Mapping[str, object]) -> Config:

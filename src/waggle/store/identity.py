@@ -11,6 +11,8 @@ from __future__ import annotations
 import json
 import os
 import sys
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.log.line import encode_body, validate_name
@@ -18,10 +20,7 @@ from waggle.store.journal import Journal, PendingLine
 from waggle.utils.files import fsync_directory, write_private_file
 from waggle.utils.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import os
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
 
 SECRET_VARIABLE = "WAGGLE_INVITE"  # noqa: S105 - the name of a variable
 FILE_VARIABLE = "WAGGLE_INVITE_FILE"

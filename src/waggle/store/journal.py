@@ -22,7 +22,9 @@ from __future__ import annotations
 
 import os
 import sqlite3
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from typing import Any
 
 from waggle.errors import WaggleError
 from waggle.log.line import make_key_reused_error, prepend_timestamp
@@ -37,22 +39,16 @@ from waggle.utils.clock import (
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash
 from waggle.utils.sqlite import (
     connect_database,
-    keep_open_until_exit,
     load_in_memory_copy,
     make_commits_durable,
     open_transaction,
     translate_sqlite_error,
 )
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-    from typing import Any
-
-    Tip = tuple[str, int, str]
-    """The end of a verified chain: its newest segment, last seq and last entry id."""
-    SegmentRow = tuple[int, int, str | None, str | None]
-    """A local segment: its first and last seq, its parent, and its commit once it is in git."""
+Tip = tuple[str, int, str]
+"""The end of a verified chain: its newest segment, last seq and last entry id."""
+SegmentRow = tuple[int, int, str | None, str | None]
+"""A local segment: its first and last seq, its parent, and its commit once it is in git."""
 
 JOURNAL_FILE = "journal.db"
 SCHEMA_VERSION = 1
@@ -154,10 +150,6 @@ class Journal:
     def close(self) -> None:
         """Close the file. Every acknowledged write is already durable."""
         self.db.close()
-
-    def defer_close(self) -> None:
-        """Leave the file open until the process exits."""
-        keep_open_until_exit(self.db, self.path)
 
     @contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:

@@ -12,16 +12,16 @@ containers, cannot wake the daemon, so it also polls occasionally.
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.utils.files import write_private_file
 from waggle.utils.sqlite import hold_lock
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable, Iterator
 
 WAKEUP_FILE = "bell"
 PID_FILE = "node.pid"
@@ -52,16 +52,12 @@ def wake_daemon(store_dir: str) -> None:
 
 
 def _send_wakeup(address_line: bytes) -> None:
-    # The `socket` module takes longer to import than everything else that a vote does.
-    import _socket
+    import socket  # imported lazily: most stores have no daemon
 
     port, _, token = address_line.partition(b" ")
-    sender = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)
-    try:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         sender.settimeout(0)
         sender.sendto(token, (_LOOPBACK, int(port)))
-    finally:
-        sender.close()
 
 
 class WakeupListener:

@@ -72,8 +72,6 @@ class Inbox(Generic[T]):
         immediately. `discard` receives the dropped items.
         """
         self.bytes_max = bytes_max
-        self.dropped = 0
-        """How many items have been dropped so far."""
         self._wake = wake
         self._discard = discard
         self._lock = threading.Lock()
@@ -94,7 +92,6 @@ class Inbox(Generic[T]):
             self._append_item(sender, item, size)
             while self._bytes > self.bytes_max:
                 dropped_items.append(self._drop_from_longest())
-            self.dropped += len(dropped_items)
             should_wake = was_empty and bool(self._queues)
         for dropped_item in dropped_items:
             self._discard(dropped_item)
@@ -287,16 +284,6 @@ class Peer:
         """Return the replicas whose daemons claim to be present in a space."""
         with self._lock:
             return frozenset(node for name, node in self._present if name == space)
-
-    @property
-    def dropped_count(self) -> int:
-        """How many messages and requests were dropped because the daemon was too slow."""
-        return self._events.dropped + self._queries.dropped
-
-    @property
-    def link_count(self) -> int:
-        """The number of connected daemons. One that is local and networked counts twice."""
-        return sum(session.count_links() for session in tuple(self._sessions))
 
     def close(self, wait_s: float = CLOSE_TIMEOUT_S) -> bool:
         """Close the sessions, and return whether that finished within `wait_s` seconds.

@@ -160,7 +160,7 @@ def _upgrade_status(space: LocalSpace, name: str, status: RemoteStatus) -> Remot
     if not remote_tips:
         remote_tips = select_refs_under(
             f"{LEGACY_MIRROR_PREFIX}{remote.cache_key}/{space.name}/",
-            space.objects.refs.list_refs_likely_absent(LEGACY_MIRROR_PREFIX),
+            space.objects.refs.list_refs(LEGACY_MIRROR_PREFIX),
         )
     log = (space.name, space.journal.replica)
     oid = remote_tips.get(log[1])

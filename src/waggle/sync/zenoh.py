@@ -428,12 +428,6 @@ class ZenohSession:
         finished.wait(timeout_s)
         return list(responses)
 
-    def count_links(self) -> int:
-        try:
-            return len(self._zenoh.info.transports())
-        except zenoh.ZError:
-            return 0  # the session has been closed
-
     def undeclare_all(self) -> None:
         """Undeclare all entities, so that no further callbacks run."""
         with self._lock:

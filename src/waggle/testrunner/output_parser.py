@@ -168,7 +168,6 @@ _NOISE = re.compile(r"\x1b\[[\d;?]*[A-Za-z]|\r|^\S+ test\S*: ", re.MULTILINE)
 """Color codes, and the package names that some tools print before each line."""
 _ENDLESS_NUMBER = re.compile(r"\d{100,}")
 """No count is this long, and `int` refuses much longer ones."""
-_COUNT_GROUPS = ("failed", "errors", "skipped")
 _TIME = re.compile(r" (?:# time=)?\(?\d[\d.]* ?m?s\)?$")
 
 

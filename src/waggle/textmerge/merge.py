@@ -8,7 +8,7 @@ deletes one.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from waggle.textmerge.front_matter import find_front_matter_end, merge_front_matter
 from waggle.textmerge.lines import (
@@ -50,13 +50,6 @@ def merge_text(base: Text, current: Text, saved: Text) -> Text:
         ),
     ]
     return join_lines(lines, their_layout if base and base_layout != their_layout else our_layout)
-
-
-def merge_saves(saves: Iterable[tuple[Text, Text]], text: Text = None) -> Text:
-    """Return the result of applying `saves`, which are (base, text) pairs, in order."""
-    for base, saved in saves:
-        text = merge_text(base, text, saved)
-    return text
 
 
 def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]) -> Sequence[str]:

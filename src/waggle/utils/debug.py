@@ -1,12 +1,13 @@
 """The debug log, which `--verbose` turns on (see cli/verbose.py).
 
-Importing `logging` is too slow for commands such as `vote`, so other modules log through these
+Importing `logging` would slow down every command, so other modules log through these
 functions, which do nothing until a logger is set.
 """
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
+from typing import TYPE_CHECKING
+
 if TYPE_CHECKING:
     from logging import Logger
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 import errno
 import os
 import sys
+import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from typing import BinaryIO, TypeVar
+
+import msgspec
 
 from waggle.errors import WaggleError
+from waggle.utils.parsing import decode_json
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import BinaryIO, TypeVar
-
-    T = TypeVar("T")
+T = TypeVar("T")
 
 
 @contextmanager
@@ -38,12 +39,10 @@ def open_atomic_write(path: str) -> Iterator[BinaryIO]:
     Permissions and symbolic links are preserved. On failure, raise `environment` and leave the
     original file unchanged.
     """
-    from threading import get_ident  # imported lazily to keep votes fast
-
     directory, name = os.path.split(os.path.realpath(path))
     path = os.path.join(directory, name)
     # A unique name per process and thread: with concurrent writers, the last complete file wins.
-    temp_path = os.path.join(directory, f".{name}.{os.getpid()}.{get_ident()}.new")
+    temp_path = os.path.join(directory, f".{name}.{os.getpid()}.{threading.get_ident()}.new")
     with translate_write_errors(path):
         try:
             with open(temp_path, "wb") as file:
@@ -103,10 +102,6 @@ def write_cache_file(path: str, data: bytes) -> None:
 
 def read_cache_file(path: str, value_type: type[T]) -> T | None:
     """Decode a JSON cache file, or return None if it is missing or malformed."""
-    import msgspec  # imported lazily to keep votes fast
-
-    from waggle.utils.parsing import decode_json
-
     try:
         with open(path, "rb") as file:
             return decode_json(file.read(), value_type)

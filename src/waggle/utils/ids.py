@@ -7,15 +7,13 @@ everything before it in its log.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from waggle.errors import WaggleError
 from waggle.utils.clock import SPACE_CHARS_MAX
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
 try:
-    # The same function as in `hashlib`, which also loads OpenSSL and would slow down votes.
+    # The same function as in `hashlib`, which also loads OpenSSL and would slow down every command.
     import _blake2 as _hashes
 except ImportError:
     import hashlib as _hashes  # type: ignore[no-redef]

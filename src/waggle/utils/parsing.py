@@ -5,13 +5,12 @@ from __future__ import annotations
 import os
 import re
 import stat
-from _thread import allocate_lock  # `threading` is slow to import
+import threading
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     import ast
-    from collections.abc import Callable
-    from typing import Any, BinaryIO, TypeVar
 
     T = TypeVar("T")
 
@@ -19,8 +18,8 @@ NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
 YAML_CHARS_MAX = 200_000
 _DECODERS: dict[object, Any] = {}
-_DECODER_LOCK = allocate_lock()
-_PYTHON_PARSER_LOCK = allocate_lock()
+_DECODER_LOCK = threading.Lock()
+_PYTHON_PARSER_LOCK = threading.Lock()
 if hasattr(os, "register_at_fork"):  # a child must not inherit a lock that another thread holds
     for _lock in (_DECODER_LOCK, _PYTHON_PARSER_LOCK):
         os.register_at_fork(

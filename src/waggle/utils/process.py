@@ -17,15 +17,13 @@ import signal
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from types import FrameType
-from typing import NamedTuple
+from typing import IO, TYPE_CHECKING, NamedTuple, Self
 
 from waggle.utils.ids import blake2b
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from subprocess import Popen
     from threading import Event, Thread
-    from typing import IO, Self
 
 # Every command handles signals but few start a subprocess, so `subprocess` is imported lazily.
 

@@ -6,18 +6,17 @@ import os
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from typing import Any, TypeAlias, TypeVar
+
+import msgspec
 
 from waggle.errors import WaggleError
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any, TypeAlias, TypeVar
-
-    T = TypeVar("T")
-    Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
-    """A function that runs in one transaction and raises DamagedFileError or
-    msgspec.ValidationError for malformed rows.
-    """
+T = TypeVar("T")
+Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
+"""A function that runs in one transaction and raises DamagedFileError or
+msgspec.ValidationError for malformed rows.
+"""
 
 
 # --- connections and error translation -----------------------------------------------------------
@@ -202,26 +201,6 @@ def open_transaction(
 COPY_ATTEMPTS_MAX = 100
 COPY_RETRY_DELAY_S = 0.05
 """The delay between attempts to copy a database that another process has locked."""
-OPEN_WAL_BYTES_MAX = 512 * 1024
-open_connections: list[sqlite3.Connection] = []
-"""Connections that stay open until the process exits."""
-
-
-def keep_open_until_exit(db: sqlite3.Connection, path: str) -> None:
-    """Leave a connection open until the process exits, which is as safe as being killed.
-
-    The last connection to close checkpoints and deletes the write-ahead log, and the next one
-    recreates it, which adds five fsyncs to every command. The connection is closed only if the log
-    is long, because the next process would have to read it.
-    """
-    try:
-        is_wal_small = os.path.getsize(f"{path}-wal") <= OPEN_WAL_BYTES_MAX
-    except OSError:
-        is_wal_small = False  # there is no write-ahead log to keep
-    if is_wal_small:
-        open_connections.append(db)
-    else:
-        db.close()
 
 
 def is_unwritable_error(error: WaggleError) -> bool:
@@ -329,13 +308,6 @@ NON_CORRUPTION_ERRORS = (
 
 class DamagedFileError(Exception):
     """The database is corrupt or has an unexpected schema."""
-
-
-def _get_decode_error_types() -> tuple[type[Exception], ...]:
-    """Return the exceptions that malformed rows raise. msgspec is imported lazily for votes."""
-    import msgspec
-
-    return msgspec.ValidationError, msgspec.DecodeError, UnicodeDecodeError
 
 
 def make_schema_initializer(
@@ -462,7 +434,7 @@ class DisposableDatabase:
             raise DamagedFileError(str(error)) from error
         except OSError as error:
             raise self._make_write_error(error) from error
-        except _get_decode_error_types() as error:
+        except (msgspec.ValidationError, msgspec.DecodeError, UnicodeDecodeError) as error:
             raise DamagedFileError(str(error)) from error
 
     def delete(self) -> None:

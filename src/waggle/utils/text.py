@@ -130,7 +130,7 @@ def escape_confusables(name: str) -> str:
 
 
 def _escape_confusable_word(word: re.Match[str]) -> str:
-    from unicodedata import category, name, normalize  # imported lazily: votes import this module
+    from unicodedata import category, name, normalize  # imported lazily: few commands need it
 
     # Scripts without upper and lower case do not resemble Latin.
     non_latin = {
@@ -225,14 +225,14 @@ def shorten_id(full_id: str) -> str:
 
 def format_local_time(epoch_ms: int) -> str:
     """Format milliseconds since 1970 as a local time of day, such as `07:00`."""
-    from datetime import UTC, datetime  # imported lazily: votes import this module
+    from datetime import UTC, datetime  # imported lazily: few commands need it
 
     return datetime.fromtimestamp(epoch_ms / 1000, UTC).astimezone().strftime("%H:%M")
 
 
 def format_timestamp(timestamp: int) -> str:
     """Format a hybrid logical timestamp as a UTC date and time."""
-    from datetime import UTC, datetime  # imported lazily: votes import this module
+    from datetime import UTC, datetime  # imported lazily: few commands need it
 
     moment = datetime.fromtimestamp(timestamp_to_millis(timestamp) / 1000, UTC)
     return moment.strftime("%Y-%m-%d %H:%M:%SZ")

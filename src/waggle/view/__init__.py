@@ -1,8 +1,8 @@
 """The view: the disposable state of a space, computed by folding its accepted entries.
 
-view       the tables, and the interface of the folds that fill them
-fast_read  minimal queries for callers that cannot afford to open the view
-updater    bring the tables up to date
-trust      which logs are accepted and how far, according to the operator's decisions
-pools      invited workers: their certificates, revocations and restrictions
+view             the tables, and the interface of the folds that fill them
+accepted_vector  how far each log is folded
+updater          bring the tables up to date
+trust            which logs are accepted and how far, according to the operator's decisions
+pools            invited workers: their certificates, revocations and restrictions
 """

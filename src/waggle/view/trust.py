@@ -22,7 +22,7 @@ from waggle.log.invitations import Replica
 from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.utils.clock import MILLIS_MAX, is_in_future
 from waggle.view import pools
-from waggle.view.fast_read import ACCEPTED_SEQ_JOIN_SQL, select_for_replicas
+from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL, select_for_replicas
 from waggle.view.pools import InvitedDevice
 
 if TYPE_CHECKING:

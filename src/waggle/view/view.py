@@ -9,6 +9,7 @@ writers, families) are interned in the `name` table, and digests never include t
 from __future__ import annotations
 
 import json
+import os
 import sqlite3
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -27,12 +28,12 @@ from waggle.utils.ids import blake2b
 from waggle.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
-    keep_open_until_exit,
     open_transaction,
 )
-from waggle.view import fast_read, pools, trust
+from waggle.view import accepted_vector, pools, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
+VIEW_DIR = "view"
 INTERN_CACHE_MAX = 1 << 16
 """The number of interned names that a process caches in memory."""
 READ_CACHE_KIB = 4 * 1024
@@ -61,6 +62,10 @@ _STORAGE_ERROR_NAMES = (
     "SQLITE_INTERRUPT",
 )
 """SQLite errors that are caused by the disk or the file rather than by an entry."""
+
+
+def get_view_path(store_dir: str, space: str) -> str:
+    return os.path.join(store_dir, VIEW_DIR, f"{space}.db")
 
 
 class FaultyEntryError(Exception):
@@ -233,7 +238,7 @@ class View:
         copy: bool = False,
     ) -> None:
         """Open the view. With `copy`, fold into a temporary in-memory copy."""
-        self.path = fast_read.get_view_path(store_dir, space)
+        self.path = get_view_path(store_dir, space)
         self.folds = tuple(folds)
         self.policy = policy
         names = [[fold.name, fold.version, hash_fold_schema(fold)] for fold in folds]
@@ -273,7 +278,7 @@ class View:
         _drop_all_tables(db)
         for schema in (
             _SCHEMA,
-            fast_read.SCHEMA,
+            accepted_vector.SCHEMA,
             trust.SCANNED_SCHEMA,
             *(fold.schema for fold in self.folds),
         ):
@@ -301,10 +306,6 @@ class View:
 
             release_free_memory()
 
-    def keep_open_until_exit(self) -> None:
-        """Leave the file open until the process exits."""
-        keep_open_until_exit(self.db, self.path)
-
     @contextmanager
     def transaction(self) -> Iterator[Tables]:
         """Yield the tables in a transaction that is rolled back on any error."""
@@ -323,17 +324,17 @@ class View:
             raise
 
     def get_accepted_heads(self, replicas: Collection[str] | None = None) -> dict[str, Head]:
-        rows = fast_read.iter_accepted_heads(self.db, replicas)
+        rows = accepted_vector.iter_accepted_heads(self.db, replicas)
         return {
             replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
         }
 
     def get_latest_timestamp(self) -> int:
-        return fast_read.get_latest_timestamp(self.db)
+        return accepted_vector.get_latest_timestamp(self.db)
 
     def set_accepted_head(self, replica: str, head: Head) -> None:
         """Advance the accepted vector, in the transaction that folded the entries up to `head`."""
-        fast_read.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
+        accepted_vector.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
 
     def get_settled_digest(self) -> str:
         """Return the digest of the log ends up to which everything is folded, or "" if unknown."""
@@ -499,7 +500,7 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
 
 def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
     """Return the last folded seq of a log, and the number of faulty entries in the view."""
-    seqs = {log_replica: seq for log_replica, seq, _, _ in fast_read.iter_accepted_heads(db)}
+    seqs = {log_replica: seq for log_replica, seq, _, _ in accepted_vector.iter_accepted_heads(db)}
     (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
     return seqs.get(replica, 0), faulty_count
 

@@ -263,7 +263,7 @@ def write_modified_tree(
 
     `entries` is in the format of `git ls-tree -z`.
     """
-    import tempfile  # imported here because it is slow, and `task add` only needs HEAD
+    import tempfile  # imported lazily: `task add` only needs HEAD
 
     git = open_common_git(repository)
     removals = b"".join(b"0 %s\t%s\0" % (b"0" * len(base), path) for path in removed)

@@ -15,7 +15,7 @@ import pytest
 import yaml
 from tests.conftest import git
 
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli.click_app import try_parse_command
 from waggle.commands.worker.metrics_server import parse_listen_address
 
 ROOT = Path(__file__).parents[3]
@@ -61,7 +61,7 @@ def test_linter_accepts_the_example_and_rejects_a_mistake(
 
 
 def parse_work_arguments(arguments: list[str]) -> None:
-    assert try_parse_without_click(["work", *arguments]) is not None, arguments
+    assert try_parse_command(["work", *arguments]) is not None, arguments
     assert "--max-tasks" in arguments
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import Workspace
 
-from waggle.cli import fast_parser
+from waggle.cli import click_app
 from waggle.cli.main import main
 from waggle.utils.text import escape_json_controls, replace_control_chars, sanitize_line
 
@@ -170,7 +170,7 @@ def test_internal_error_uses_standard_error_format(
     def raise_error(_name: str) -> None:
         raise ZeroDivisionError("nobody thought of that")
 
-    monkeypatch.setattr(fast_parser, "load_command", raise_error)
+    monkeypatch.setattr(click_app, "load_command", raise_error)
     assert main(["tasks", "--json"]) == 1
     captured = capfd.readouterr()
     (line,) = captured.out.splitlines()

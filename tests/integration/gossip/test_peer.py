@@ -153,7 +153,7 @@ def test_two_projects_do_not_mix(open_peer: PeerFactory, discovery_dir: str) -> 
     peer_a, peer_b = open_peer(TWO), open_peer(THREE)
     peer_a.wait_for_peers(THREE)
     peer_b.wait_for_peers(TWO)
-    assert (peer_a.peer.link_count, other.peer.link_count) == (1, 0)
+    assert not other.peer.list_connected_replicas("main")
     other.peer.publish("main", "said", b"other project")
     peer_b.peer.publish("main", "said", b"end")
     peer_a.wait_for_message(b"end")
@@ -280,22 +280,23 @@ def test_suspended_receiver_keeps_its_link_and_blocks_nobody(
     assert not [item for item in peer_a.events if item.kind == "gone"]
 
 
-def test_slow_consumer_drops_the_newest_messages_and_counts_them(
+def test_slow_consumer_drops_the_newest_messages(
     open_peer: PeerFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("waggle.sync.peer.EVENTS_BYTES_MAX", 64 * 1024)
-    slow = open_peer(ONE)
+    slow, dropped = open_peer(ONE), list[object]()
     monkeypatch.undo()
+    monkeypatch.setattr(slow.peer._events, "_discard", dropped.append)  # noqa: SLF001
     quick, publisher = open_peer(TWO), open_peer(THREE)
     publisher.wait_for_peers(ONE, TWO)
     for number in range(200):
         publisher.peer.publish("main", "said", b"%d" % number)
     quick.wait_for_message(b"199")
-    wait_until("the loss", lambda: slow.peer.dropped_count >= 100)
+    wait_until("the loss", lambda: len(dropped) >= 100)
     slow.events += slow.peer.take_events()
     numbers = [int(text) for text in slow.list_texts()]
     assert numbers[:40] == list(range(40))
-    assert quick.peer.dropped_count == 0
+    assert len(quick.list_texts()) == 200
 
 
 # --- Hostile peers -------------------------------------------------------------------------------
@@ -411,7 +412,6 @@ def test_closing_twice_or_before_opening_does_nothing(discovery_dir: str) -> Non
     assert opened.close(TIMEOUT_S)
     assert not opened.publish("main", "said", b"x")
     assert opened.send_request("main", TWO, b"?", timeout_s=1) == []
-    assert opened.link_count == 0
 
 
 @pytest.mark.parametrize("cause", ["port", "folder", "space"])

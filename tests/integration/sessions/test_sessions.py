@@ -18,7 +18,7 @@ from tests.conftest import World, git
 from tests.support.sessions.checker import Record, find_violations
 
 from waggle.errors import WaggleError
-from waggle.log.session_token import decode_token, encode_token, merge_vectors
+from waggle.log.session_token import decode_token, encode_token
 from waggle.space import LocalSpace
 from waggle.sync import session_wait
 
@@ -30,19 +30,6 @@ VECTORS = st.dictionaries(REPLICAS, POSITIONS, max_size=6)
 @given(VECTORS)
 def test_token_round_trips(vector: dict[str, tuple[int, str]]) -> None:
     assert decode_token(encode_token(vector)) == vector
-
-
-@given(VECTORS, VECTORS, VECTORS)
-def test_joining_is_a_least_upper_bound(
-    first: dict[str, tuple[int, str]],
-    second: dict[str, tuple[int, str]],
-    third: dict[str, tuple[int, str]],
-) -> None:
-    assert merge_vectors(first, second) == merge_vectors(second, first)
-    assert merge_vectors(first, merge_vectors(second, third)) == merge_vectors(
-        merge_vectors(first, second), third
-    )
-    assert merge_vectors(first, first) == first
 
 
 @given(st.text(max_size=60))

@@ -31,8 +31,6 @@ class MemoryRefs(Refs):
             if not prefixes or f"{name}/".startswith(full_prefixes)
         }
 
-    list_refs_likely_absent = list_refs
-
     def get(self, name: str) -> str | None:
         """Return the object id of a ref, or None."""
         return self._oids.get(name)

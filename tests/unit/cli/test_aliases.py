@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from waggle.api.error_text import format_python_call, rewrite_errors_in_python_syntax
-from waggle.cli.click_app import parse_with_click
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli.click_app import parse_with_click, try_parse_command
 from waggle.cli.main import run_command_line
 from waggle.commands.operation import load_command
 from waggle.errors import WaggleError
@@ -21,11 +20,11 @@ from waggle.errors import WaggleError
         ("race", ("--hidden-test-dir", "--exam-files"), ("hidden",), "exam_files", "hidden"),
     ],
 )
-def test_both_parsers_accept_both_names(
+def test_both_names_are_accepted(
     command: str, flags: tuple[str, str], value: tuple[str, ...], field: str, expected: object
 ) -> None:
     for flag in flags:
-        parsed = try_parse_without_click([command, flag, *value])
+        parsed = try_parse_command([command, flag, *value])
         assert parsed is not None
         assert parsed.values[field] == expected
         assert parse_with_click([command, flag, *value]) == parsed
@@ -33,7 +32,7 @@ def test_both_parsers_accept_both_names(
 
 def test_repeated_option_can_mix_names() -> None:
     argv = ["race", "--exam", "a", "--hidden-test", "b", "--exam", "c"]
-    parsed = try_parse_without_click(argv)
+    parsed = try_parse_command(argv)
     assert parsed is not None
     assert parsed.values["exam"] == ("a", "b", "c")
     assert parse_with_click(argv) == parsed

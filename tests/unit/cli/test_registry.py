@@ -8,17 +8,13 @@ from typing import get_args, get_type_hints
 import click
 import msgspec
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 from msgspec import Meta, Struct
 from tests.support.race.workspace import Workspace
 
 from waggle import system
 from waggle.cli import click_app
-from waggle.cli.click_app import CommandGroup
-from waggle.cli.fast_parser import try_parse_without_click
+from waggle.cli.click_app import CommandGroup, try_parse_command
 from waggle.cli.main import main
-from waggle.commands import parameters
 from waggle.commands.context import Context
 from waggle.commands.operation import COMMAND_NAMES, NUMBER_MAX, encode_result, load_command
 
@@ -88,41 +84,23 @@ def test_number_too_large_for_sqlite_is_refused(
 
 
 @pytest.mark.parametrize("name", COMMAND_NAMES)
-def test_example_is_accepted_by_click(name: str) -> None:
-    operation = load_command(name)
-    argv = shlex.split(operation.example)[1 + len(name.split()) :]
-    click_app.build_click_command(operation).make_context(name, argv)
-
-
-@pytest.mark.parametrize("name", COMMAND_NAMES)
-def test_example_is_accepted_by_fast_parser(name: str) -> None:
-    line = try_parse_without_click(shlex.split(load_command(name).example)[1:])
+def test_example_is_accepted(name: str) -> None:
+    line = try_parse_command(shlex.split(load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
 
-TEXTS = st.sampled_from(
-    ["", "x", "-", "--", "-x", "7", "07", "-1", "1.5", "9" * 17, "open", "\uff15"]
-)
+@pytest.mark.parametrize("line", ["", "--version", "nonsense", "vote", "tasks -h", "tasks --bogus"])
+def test_help_and_invalid_lines_are_skipped_silently(
+    line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert try_parse_command(line.split()) is None
+    assert capsys.readouterr() == ("", "")
 
 
-@given(st.data())
-def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
-    """The fast parser accepts less than click, but never parses anything differently."""
-    operation = load_command(data.draw(st.sampled_from(COMMAND_NAMES)))
-    flags = st.sampled_from(
-        [flag for parameter in parameters.list_parameters(operation) for flag in parameter.flags]
-    )
-    argv = data.draw(st.lists(TEXTS | flags, max_size=6))
-    line = try_parse_without_click([*operation.name.split(), *argv])
-    if line is None or line.operation is not operation:
-        return  # left to click, or `members trust`
-    assert line == click_app.parse_with_click([*operation.name.split(), *argv])
-
-
-def test_both_parsers_collect_the_candidates_of_approve() -> None:
+def test_approve_collects_its_candidates() -> None:
     argv = ["approve", "one", "two"]
-    line = try_parse_without_click(argv)
+    line = try_parse_command(argv)
     assert line is not None
     assert line.values["result"] == ("one", "two")
     assert line == click_app.parse_with_click(argv)

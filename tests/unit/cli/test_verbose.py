@@ -28,7 +28,7 @@ def _disable_debug_log_afterwards() -> Iterator[None]:
         (("--verbose", "task", "add", "x"), {}),
         (("-C", ".", "--verbose", "task", "add", "x"), {}),
         (("task", "add", "x", "--verbose"), {}),
-        (("task", "add", "--priority=1", "--verbose", "x"), {}),  # parsed by click
+        (("task", "add", "--priority=1", "--verbose", "x"), {}),
         (("task", "add", "x"), {"WAGGLE_VERBOSE": "1"}),
     ],
 )

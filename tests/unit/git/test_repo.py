@@ -107,9 +107,8 @@ def test_ref_prefixes_match_whole_components(repo: Repo) -> None:
     assert len(repo.refs.list_refs("refs/waggle", "refs/waggle-held/")) == 3
     repo.refs.set_ref("refs/waggle-held,main,y", oid)
     for _ in range(2):
-        for listed in (repo.refs.list_refs, repo.refs.list_refs_likely_absent):
-            assert listed("refs/waggle-held,main,*") == {"refs/waggle-held,main,y": oid}
-            assert listed("refs/waggle-held,other,*", "refs/waggle-fork/") == {}
+        assert repo.refs.list_refs("refs/waggle-held,main,*") == {"refs/waggle-held,main,y": oid}
+        assert repo.refs.list_refs("refs/waggle-held,other,*", "refs/waggle-fork/") == {}
         if isinstance(repo, Objects):
             repo.git.run("pack-refs", "--all")
     repo.refs.delete_refs([REF])

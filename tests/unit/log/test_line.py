@@ -10,10 +10,9 @@ from hypothesis import strategies as st
 
 from waggle.errors import WaggleError
 from waggle.log.chain import make_initial_head, parse_lines_until_invalid
-from waggle.log.entry import encode_canonical as encode_with_msgspec
+from waggle.log.entry import encode_canonical
 from waggle.log.line import (
     encode_body,
-    encode_canonical,
     format_caller_key,
     hash_request,
     prepend_timestamp,
@@ -89,15 +88,10 @@ def test_lone_surrogate_is_rejected() -> None:
     assert caught.value.code == "invalid"
 
 
-@pytest.mark.parametrize("value", [float("nan"), float("inf")])
-def test_non_finite_floats_are_rejected(value: float) -> None:
-    with pytest.raises(ValueError, match="JSON"):
-        encode_body("task.add", BY, {"title": value})
-
-
 @given(VALUES)
-def test_both_encoders_produce_same_bytes(value: object) -> None:
-    assert encode_with_msgspec(value) == encode_canonical(value)
+def test_encoder_agrees_with_the_standard_library(value: object) -> None:
+    expected = json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    assert encode_canonical(value) == expected.encode()
 
 
 @pytest.mark.parametrize("name", ["a", "Ann Lee", "éß", "x" * NAME_CHARS_MAX])

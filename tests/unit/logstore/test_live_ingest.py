@@ -15,7 +15,7 @@ import pytest
 from tests.support.logstore.live_writers import LiveWriter, make_segment_reader
 
 from waggle.log.chain import Head
-from waggle.log.signed_lines import Signer, sign_lines, verify_signed_lines
+from waggle.log.signed_lines import Signer, sign_lines, verify_signed_head
 from waggle.logstore import fork_proofs, live_buffer, live_ingest
 from waggle.logstore.live_buffer import LiveBuffer
 from waggle.logstore.live_ingest import LiveIngester
@@ -175,7 +175,7 @@ def test_buffered_lines_can_be_relayed_under_original_signature(
     assert ingester.get_signed_lines(writer.replica, 2) is None
     relayed = ingester.get_signed_lines(writer.replica, 4)
     assert relayed == writer.make_message(5, 9)
-    verify_signed_lines(relayed)
+    verify_signed_head(relayed.head)
 
 
 # --- reconciling with git ------------------------------------------------------------------------
@@ -482,11 +482,8 @@ def test_another_store_using_our_key_is_detected(
     writer = LiveWriter(int.from_bytes(space.owner.seed)).append_lines(3)
     for number in range(entries):
         world.add_task(space, str(number))
-    assert not fork_proofs.is_store_marked_copied(space.journal)
     assert ingester.ingest_message(writer.make_message(3, 3)).status == "copied"
-    assert fork_proofs.is_store_marked_copied(space.journal)
     identity.rotate_identity(space.store_dir, space.journal, world.runtime.entropy, world.clock())
-    assert not fork_proofs.is_store_marked_copied(space.journal)
     assert ingester.ingest_message(writer.make_message(1, 3)).status == "appended", (
         "it is a log like any other now"
     )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections import deque
 from collections.abc import Callable, Mapping
 from queue import SimpleQueue
@@ -18,7 +17,6 @@ from tests.support.race.workspace import WAIT_TIMEOUT_S, Workspace
 
 from waggle.mcp.limits import MESSAGE_DEPTH_MAX, MESSAGE_VALUES_MAX, find_exceeded_limit
 from waggle.mcp.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session
-from waggle.mcp.stdio import will_arguments_start_server
 
 CLIENT = {"name": "c", "version": "1"}
 ENVELOPE = {
@@ -253,12 +251,3 @@ def test_client_name_is_used_for_the_whole_session(
     pipe_client.call("task_add", title="late")
     assert [item["by"]["name"] for item in project.entries("task.add")] == ["wire", "wire"]
     assert pipe_client.disconnect() == (0, "", "")
-
-
-def test_only_plain_invocation_starts_the_server_early() -> None:
-    assert sys.stdin is not None
-    assert will_arguments_start_server([])
-    assert will_arguments_start_server(["--as", "ann"])
-    assert not will_arguments_start_server(["--help"])
-    assert not will_arguments_start_server(["--as"])
-    assert not will_arguments_start_server(["--as", "ann", "--nonsense", "x"])

@@ -9,15 +9,15 @@ from collections.abc import Iterator
 import msgspec
 import pytest
 from jsonschema import Draft202012Validator
-
-from waggle.commands.operation import Tool, load_command
-from waggle.commands.registry import LONG
-from waggle.mcp.dispatch import (
+from tools.generators.mcp_schema import (
     build_input_schema,
     build_output_schema,
     build_tool_definition,
     to_ecma_pattern,
 )
+
+from waggle.commands.operation import Tool, load_command
+from waggle.commands.registry import LONG
 from waggle.mcp.protocol import load_schema_cache
 from waggle.mcp.tools import RESOURCES, TOOLS_MAX, TOOLS_TOKENS_MAX, Resource, load_all_tools
 

@@ -5,14 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from hypothesis import example, given
-from hypothesis import strategies as st
 from tests.conftest import ANN, World
 
-from waggle.cli import fast_vote
-from waggle.errors import WaggleError
+from waggle.cli.main import run_command_line
+from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.ranking.candidates import Candidate
-from waggle.secretscan.local_values import LocalSecrets, is_line_of_ordinary_words
+from waggle.secretscan.local_values import LocalSecrets
 from waggle.secretscan.scanner import scan_text
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
@@ -88,7 +86,7 @@ def test_env_files_in_subdirectories_are_read_but_samples_are_not(space: LocalSp
     }
 
 
-def test_fast_vote_falls_back_when_it_contains_secret(
+def test_vote_whose_key_is_a_secret_is_quarantined(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     space = world.open_space()
@@ -97,26 +95,13 @@ def test_fast_vote_falls_back_when_it_contains_secret(
     candidate = space.append(Draft(body=body), ANN).id
     space.refresh_view()
     monkeypatch.chdir(work_tree)
-    vote = [candidate, "--up"]
+    vote = ["vote", candidate, "--up"]
     (work_tree / ".env").write_text(f"DB_PASSWORD={PASSWORD}\n")
-    assert fast_vote.try_fast_vote([*vote, "--key", PASSWORD]) is None
-    assert fast_vote.try_fast_vote([*vote, "--key", "mine"]) == 0
+    assert run_command_line([*vote, "--key", PASSWORD]) == ERROR_KINDS["held"].status
+    assert run_command_line([*vote, "--key", "mine"]) == 0
     assert "vote" in capsys.readouterr().out
 
 
-TEXT_FRAGMENTS = st.text("abcXYZ019-_./+='\"!?,;()<>% ", max_size=24) | st.sampled_from(
-    ["password", "bearer", "Authorization", "secret", "key", "AKIA", "ghp_", "token"]
-)
-
-
-@given(st.lists(TEXT_FRAGMENTS, max_size=6).map(" ".join))
-@example("bearer abcdefghijklmno")
-@example('db_password "hunter2hunter2"')
-def test_no_rule_matches_plain_text(text: str) -> None:
-    if is_line_of_ordinary_words(text):
-        assert not scan_text(text, location="title")
-
-
 @pytest.mark.parametrize("title", ["make the test pass", "Reads well, passes 41 of 44 tests!"])
-def test_ordinary_sentences_are_plain(title: str) -> None:
-    assert is_line_of_ordinary_words(title)
+def test_ordinary_sentences_are_not_secrets(title: str) -> None:
+    assert not scan_text(title, location="title")

@@ -240,8 +240,6 @@ def test_edited_settings_take_effect_immediately(tmp_path: Path) -> None:
             == config.load_config(directory)
             == config.Config(remotes=remotes)
         )
-    (tmp_path / config.CONFIG_CACHE_FILE).write_text('{"text": "torn')
-    assert config.load_config(directory).remotes == ("b",)
 
 
 def test_operator_key_comment_is_ignored(world: World) -> None:

@@ -46,7 +46,7 @@ def test_flood_displaces_itself_and_leaves_a_contiguous_run() -> None:
     taken = inbox.take_items(100)
     assert [number for sender, number in taken if sender == "quiet"] == [1, 2, 3]
     assert [number for sender, number in taken if sender == "loud"] == [1, 2, 3]
-    assert inbox.dropped == len(inbox.discarded) == 97
+    assert len(inbox.discarded) == 97
 
 
 def test_large_messages_count_by_their_bytes() -> None:
@@ -60,7 +60,7 @@ def test_large_messages_count_by_their_bytes() -> None:
 def test_item_larger_than_the_inbox_is_dropped_without_a_wakeup() -> None:
     inbox = RecordingInbox(4)
     inbox.put("a", ("a", 1), 4 * ITEM_OVERHEAD_BYTES)
-    assert (inbox.take_items(1), inbox.wake_count, inbox.dropped) == ([], 0, 1)
+    assert (inbox.take_items(1), inbox.wake_count, len(inbox.discarded)) == ([], 0, 1)
 
 
 def test_many_sender_names_gain_no_priority() -> None:
@@ -70,7 +70,7 @@ def test_many_sender_names_gain_no_priority() -> None:
     inbox.put_numbers("late", 1)
     turns = Counter(sender for sender, _ in inbox.take_items(SENDERS_MAX + 1))
     assert len(turns) == SENDERS_MAX + 1  # the shared queue had one turn
-    assert inbox.dropped == 0
+    assert len(inbox.discarded) == 0
 
 
 def test_consumer_is_woken_once_until_the_inbox_is_drained() -> None:
@@ -111,4 +111,4 @@ def test_size_stays_bounded_and_every_item_is_accounted_for() -> None:
             taken += len(inbox.take_items(rng.randrange(20)))
     remaining = len(inbox.take_items(added))
     assert remaining <= 20, seed
-    assert added == taken + remaining + inbox.dropped, seed
+    assert added == taken + remaining + len(inbox.discarded), seed

@@ -17,10 +17,10 @@ from waggle.log.signed_lines import (
     SignedLines,
     Signer,
     build_head_payload,
+    check_message_limits,
     sign_head,
     sign_lines,
     verify_signed_head,
-    verify_signed_lines,
 )
 from waggle.log.sshsig import sign_message, verify_and_get_public_key
 from waggle.utils.clock import (
@@ -67,6 +67,12 @@ def sign_test_lines(first: int = 1) -> SignedLines:
 )
 def test_encoding_matches_version_1(name: str, written: bytes) -> None:
     assert written.hex() + "\n" == (GOLDEN / name).read_text()
+
+
+def verify_signed_lines(message: SignedLines) -> None:
+    """Check a message as its receiver does."""
+    check_message_limits(message)
+    verify_signed_head(message.head)
 
 
 def test_lines_signed_by_version_1_verify() -> None:

@@ -14,7 +14,7 @@ from waggle.textmerge.base_version import (
     infer_changes_and_extend_history,
 )
 from waggle.textmerge.conflicts import SavedChange, find_line_conflicts
-from waggle.textmerge.merge import merge_saves, merge_text
+from waggle.textmerge.merge import merge_text
 
 LINES = st.lists(st.sampled_from("abcdefghij"), unique=True, max_size=8)
 ANY = st.one_of(
@@ -195,6 +195,13 @@ def test_typing_with_autosave_leaves_no_fragments() -> None:
         history.append(FileVersion(10 * count + 2, present))
     expected = {"# Notes", typed, *(f"- other {n}" for n in range(1, len(typed) + 1))}
     assert {*present.splitlines()} == expected
+
+
+def merge_saves(saves: list[tuple[str | None, str | None]], text: str | None = None) -> str | None:
+    """Return the result of applying `saves`, which are (base, text) pairs, in order."""
+    for base, saved in saves:
+        text = merge_text(base, text, saved)
+    return text
 
 
 def test_two_edits_of_one_line_are_reported_as_a_conflict() -> None:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from waggle.ranking.candidates import count_untrusted_worker_candidates
 from waggle.space import LocalSpace
 from waggle.utils.text import format_count
-from waggle.view.fast_read import list_accepted_replicas
+from waggle.view.accepted_vector import list_accepted_replicas
 from waggle.view.trust import get_trusted_replicas
 
 DEVICES_MAX = 3

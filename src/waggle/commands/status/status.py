@@ -38,7 +38,7 @@ from waggle.commands.worker.summary import (
     format_queue_summary,
 )
 from waggle.errors import WaggleError
-from waggle.git.private_refs import get_private_ref_patterns, may_have_refs, select_private_refs
+from waggle.git.private_refs import get_private_ref_patterns, select_private_refs
 from waggle.ranking.candidates import exist_for_task, get_origin
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
@@ -184,8 +184,7 @@ def status(context: Context) -> StatusShape:
         for kind in ("held", "unpushed", "refused")
         for item in get_private_ref_patterns(kind, space.name)
     ]
-    has_refs = may_have_refs(space.repository.common_dir, *patterns)  # Usually there are none.
-    refs = space.objects.refs.list_refs(*patterns) if has_refs else {}
+    refs = space.objects.refs.list_refs(*patterns)
     remotes = _list_remotes(space, head)
     acknowledged = {
         replica: min(item.seq, head)

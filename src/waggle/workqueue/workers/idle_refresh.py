@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from waggle.space import LocalSpace
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.ids import blake2b
-from waggle.view.fast_read import join_accepted_head_ids
+from waggle.view.accepted_vector import join_accepted_head_ids
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration import refs, target
 from waggle.workqueue.scheduling import status_cache

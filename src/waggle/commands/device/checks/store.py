@@ -24,8 +24,7 @@ from waggle.store.journal import JOURNAL_FILE
 from waggle.utils.ids import compute_next_hash
 from waggle.utils.sqlite import open_connection
 from waggle.utils.text import format_count
-from waggle.view.fast_read import VIEW_DIR
-from waggle.view.view import get_folded_seq_and_faulty_count
+from waggle.view.view import VIEW_DIR, get_folded_seq_and_faulty_count
 
 
 def check_format(device: DeviceState) -> Diagnoses:

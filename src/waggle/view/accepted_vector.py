@@ -1,21 +1,11 @@
-"""Minimal view queries: how far each log is folded, and which candidates exist.
-
-The fast vote path uses only these, on the view as it was last updated. They do not fold, wait for
-locks or import msgspec.
-"""
+"""The view's accepted vector: how far each log is folded."""
 
 from __future__ import annotations
 
-import os
+import json
 import sqlite3
+from collections.abc import Collection, Iterator
 
-from waggle.utils.sqlite import keep_open_until_exit, open_connection
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
-VIEW_DIR = "view"
 SCHEMA = """
 CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
 """
@@ -24,44 +14,12 @@ ACCEPTED_SEQ_JOIN_SQL = "LEFT JOIN (SELECT replica, seq AS accepted FROM admitte
 """Adds the column `accepted` to a table of replicas: the last accepted seq, or NULL."""
 
 
-def get_view_path(store_dir: str, space: str) -> str:
-    return os.path.join(store_dir, VIEW_DIR, f"{space}.db")
-
-
-def build_candidate_view_sql(query: str) -> str:
-    """Return the SQL with which the candidates' fold exposes their ids to this module."""
-    return f"CREATE VIEW candidate_id AS {query};\n"
-
-
-def find_candidates_by_prefix(
-    store_dir: str, space: str, prefix: str
-) -> tuple[list[str], int, dict[str, int]]:
-    """Return the matching candidate ids, the latest timestamp and the folded seq of each log.
-
-    All are empty if there is no view. Raise sqlite3.Error if it is corrupt or from another version.
-    """
-    path = get_view_path(store_dir, space)
-    if not os.path.exists(path):
-        return [], 0, {}
-    db = open_connection(path, isolation_level=None)
-    try:
-        rows = db.execute(
-            "SELECT id FROM candidate_id WHERE id >= ? AND id < ?", (prefix, prefix + "g")
-        ).fetchall()
-        folded_seqs = {replica: seq for replica, seq, _, _ in iter_accepted_heads(db)}
-        return [entry_id for (entry_id,) in rows], get_latest_timestamp(db), folded_seqs
-    finally:
-        keep_open_until_exit(db, path)
-
-
 def select_for_replicas(
     db: sqlite3.Connection, query: str, replicas: Collection[str] | None
 ) -> sqlite3.Cursor:
     """Run an unfiltered `query` for `replicas`, or for all if that is None, in replica order."""
     if replicas is None:
         return db.execute(f"{query} ORDER BY replica")
-    import json
-
     only = "WHERE replica IN (SELECT value FROM json_each(?))"
     return db.execute(f"{query} {only} ORDER BY replica", (json.dumps([*replicas]),))
 
