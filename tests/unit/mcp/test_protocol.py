@@ -239,7 +239,7 @@ def test_any_request_gets_a_response(message: Mapping[str, object]) -> None:
     client = FakeClient()
     client.send(message)
     client.session.finish()
-    if isinstance(message.get("id"), int | str) and isinstance(message.get("method"), str):
+    if type(message.get("id")) in {int, str} and isinstance(message.get("method"), str):
         assert client.receive()["id"] == message["id"]
 
 
