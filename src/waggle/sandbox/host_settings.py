@@ -12,75 +12,26 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
+from waggle.catalog.tools import TOOLS, Syntax
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, redaction, variables
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
-from waggle.sandbox.redaction import Syntax
 
 SETTINGS_BYTES_MAX = 1024 * 1024
 """A larger file is not searched for credentials, so it is withheld whole."""
-_INHERITED_FILES: Mapping[Syntax, tuple[str, ...]] = {
-    "lines": (
-        ".npmrc", ".yarnrc", ".yarnrc.yml", ".cargo/config", ".cargo/config.toml", "uv.toml",
-        "mise.toml", ".mise.toml", "mise.local.toml", ".tool-versions", ".python-version",
-        ".ruby-version", ".node-version", ".nvmrc", ".java-version", ".go-version",
-        "rust-toolchain", "rust-toolchain.toml",
-    ),
-    "xml": ("NuGet.Config", "nuget.config"),
-}  # fmt: skip
-"""Files that tools look for in the home directory and in every directory above a project."""
-_HOME_FILES: Mapping[Syntax, tuple[str, ...]] = {
-    "lines": (
-        ".config/pnpm/rc", ".config/pnpm/config.yaml", ".bunfig.toml", ".config/.bunfig.toml",
-        ".config/pip/pip.conf", ".pip/pip.conf", ".config/uv/uv.toml", ".config/uv/.python-version",
-        ".config/pypoetry/config.toml", ".config/pdm/config.toml", ".condarc", ".mambarc",
-        ".conda/.condarc", ".config/conda/.condarc", ".config/conda/condarc", ".config/go/env",
-        ".bundle/config", ".gemrc", ".config/gem/gemrc", ".composer/config.json",
-        ".config/composer/config.json", ".gradle/init.gradle", ".gradle/init.gradle.kts",
-        ".gradle/init.d/*", ".sbt/repositories", ".config/mise/*.toml",
-        ".config/mise/conf.d/*.toml", ".config/mise.toml", ".asdfrc", ".config/direnv/direnv.toml",
-        ".config/nix/nix.conf", "Library/Preferences/pnpm/rc",
-        "Library/Preferences/pnpm/config.yaml", "Library/Application Support/pip/pip.conf",
-        "Library/Application Support/pypoetry/config.toml", "Library/Application Support/go/env",
-        "Library/Application Support/pdm/config.toml",
-    ),
-    "properties": (".gradle/gradle.properties",),
-    "xml": (".m2/settings.xml", ".m2/toolchains.xml", ".nuget/NuGet/NuGet.Config"),
-    "shell": (
-        ".profile", ".bash_profile", ".bashrc", ".mavenrc", ".config/direnv/direnvrc",
-        ".config/direnv/lib/*.sh",
-    ),
-    "credentials": (
-        ".netrc", ".cargo/credentials", ".cargo/credentials.toml", ".composer/auth.json",
-        ".config/composer/auth.json", ".config/pypoetry/auth.toml", ".m2/settings-security.xml",
-        ".local/share/uv/credentials/credentials.toml", ".sbt/.credentials", ".ivy2/.credentials",
-        "Library/Application Support/pypoetry/auth.toml",
-    ),
-}  # fmt: skip
-_SYSTEM_FILES = (
-    "/etc/pip.conf", "/etc/npmrc", "/etc/uv/uv.toml", "/etc/conda/.condarc",
-    "/Library/Application Support/pip/pip.conf", "/opt/homebrew/etc/npmrc", "/usr/local/etc/npmrc",
-)  # fmt: skip
-_FILE_VARIABLES: Mapping[str, Syntax] = {
-    "NPM_CONFIG_USERCONFIG": "lines", "NPM_CONFIG_GLOBALCONFIG": "lines",
-    "PIP_CONFIG_FILE": "lines", "UV_CONFIG_FILE": "lines", "CONDARC": "lines", "MAMBARC": "lines",
-    "GOENV": "lines", "BUNDLE_USER_CONFIG": "lines", "GEMRC": "lines", "ASDF_CONFIG_FILE": "lines",
-    "MISE_GLOBAL_CONFIG_FILE": "lines", "MISE_CONFIG_FILE": "lines", "BASH_ENV": "shell",
-    "NETRC": "credentials", "PIP_CLIENT_CERT": "credentials", "SSL_CLIENT_CERT": "credentials",
-}  # fmt: skip
-"""Variables that name a settings file. npm reads its own in either letter case."""
-_PROJECT_FILES = (
-    ".npmrc", ".yarnrc", ".yarnrc.yml", "bunfig.toml", "requirements.txt", "Pipfile",
-    ".mvn/settings.xml",
-)  # fmt: skip
-"""A project's files that may take a registry's credentials from a variable."""
 _CLIENT_FILES = (
     ".claude/settings.local.json", ".claude/settings.json", ".mcp.json", ".codex/config.toml",
     ".cursor/mcp.json", ".gemini/settings.json", ".gemini/.env", ".qwen/settings.json",
     ".qwen/.env", ".aider.conf.yml", "opencode.json", "opencode.jsonc",
 )  # fmt: skip
 """The settings of agent clients in a project that may hold a token."""
+_FILE_VARIABLES = {
+    name: syntax
+    for tool in TOOLS.values()
+    for syntax, names in tool.file_variables.items()
+    for name in names
+}
 _VARIABLE_REFERENCE = re.compile(r"\$\{?(?:env\.)?([A-Za-z_]\w*)")
 _PATH_SETTING = re.compile(
     r"(?:(?:ca|cert|key)_?file(?:path)?|cainfo|cert|ssl_verify|truststore|find-links"
@@ -152,23 +103,23 @@ class HostSettings:
         return files
 
     def _iter_locations(self) -> Iterator[tuple[host_tools.Location, Syntax]]:
-        for syntax, names in (*_INHERITED_FILES.items(), *_HOME_FILES.items()):
+        inherited = [group for tool in TOOLS.values() for group in tool.inherited_files.items()]
+        others = [group for tool in TOOLS.values() for group in tool.settings_files.items()]
+        for syntax, names in (*inherited, *others):
             for name in names:
                 yield from ((location, syntax) for location in self._expand_name(name))
         directory = os.path.realpath(self.repository.work_tree or os.sep)
         while directory != (directory := os.path.dirname(directory)):
-            for syntax, names in _INHERITED_FILES.items():
+            for syntax, names in inherited:
                 for name in names:
                     yield host_tools.Location(os.path.join(directory, name)), syntax
-        for path in _SYSTEM_FILES:
-            yield host_tools.Location(path), "lines"
         for name, value in self.environ.items():
             path = self._expand_home(value)
             if name.upper() in _FILE_VARIABLES and os.path.isabs(path):
                 yield host_tools.Location(path), _FILE_VARIABLES[name.upper()]
 
     def _expand_name(self, name: str) -> Iterator[host_tools.Location]:
-        """Yield the locations of a file in the home directory, whose base name may be a glob."""
+        """Yield the locations of a settings file, whose base name may be a glob."""
         for location in host_tools.list_locations(name, self.home, self.environ):
             directory, pattern = os.path.split(location.path)
             matches = glob.glob(pattern, root_dir=directory) if "*" in pattern else [pattern]
@@ -222,7 +173,11 @@ class HostSettings:
         """
         root = self.repository.work_tree or os.devnull
         texts = [file.original for file in self.read_files() if file.syntax != "shell"]
-        texts += [_read_text(os.path.join(root, name)) or "" for name in _PROJECT_FILES]
+        texts += [
+            _read_text(os.path.join(root, name)) or ""
+            for tool in TOOLS.values()
+            for name in tool.project_files
+        ]
         named = {name for text in texts for name in _VARIABLE_REFERENCE.findall(text)}
         return {
             name for name in self.environ if name in named or variables.is_registry_variable(name)

@@ -15,79 +15,22 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.catalog.tools import TOOLS
+
 SYSTEM_DIRS = frozenset(
     {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
      "gnu", "snap"}
 )  # fmt: skip
 """The top-level directories that a sandbox exposes entirely."""
-_HOME_TOOL_PATHS = (
-    ".cargo/bin", ".cargo/env", ".rustup", ".pyenv", ".nvm", ".volta", ".asdf", ".sdkman",
-    ".rbenv", ".bun/bin", ".deno/bin", "go/bin", "sdk", ".local/bin", ".local/lib",
-    ".local/share/uv", ".local/share/pipx", ".local/share/pnpm", ".local/share/mise",
-    ".local/share/fnm", "miniconda3", "anaconda3", ".opam", ".ghcup", ".juliaup", ".fnm",
-    ".nodenv", ".goenv", ".jenv", ".rvm", ".rubies", ".gem/ruby", ".local/share/gem/ruby",
-    ".nix-profile", ".local/state/mise/trusted-configs", ".local/state/mise/ignored-configs",
-    ".local/share/direnv/allow", ".cache/ms-playwright", ".linuxbrew", "homebrew", "miniforge3",
-    "Library/Caches/ms-playwright", "Library/pnpm", "Library/Python", "Library/Android/sdk",
-    "Library/Java/JavaVirtualMachines", "Library/Developer/Toolchains",
-    "Library/Application Support/fnm", "Library/Application Support/pipx",
-    "Library/Application Support/pypoetry/venv", "Library/Application Support/uv/python",
-    "Library/Application Support/uv/tools",
-)  # fmt: skip
-"""Well-known locations of tools in the home directory."""
-CACHE_DIRS = (
-    ".cargo/registry", ".cargo/git", "go/pkg", ".cache/go-build", ".cache/pip", ".cache/uv",
-    ".npm", ".m2/repository", ".gradle/caches", ".cache/pypoetry", ".local/share/virtualenvs",
-    ".local/share/hatch", ".cache/node/corepack", ".cache/yarn", ".yarn/berry/cache",
-    ".bun/install/cache", ".gradle/wrapper", ".m2/wrapper", ".nuget/packages",
-    "Library/Caches/go-build", "Library/Caches/pip", "Library/Caches/uv", "Library/Caches/Yarn",
-    "Library/Caches/pypoetry", "Library/Caches/node/corepack", "Library/Caches/node-gyp",
-    "Library/Caches/deno", "Library/Caches/composer", "Library/Application Support/hatch/env",
-)  # fmt: skip
-"""Package manager caches in the home directory. A run can use them without modifying them."""
-_PNPM_HOME = ".local/share/pnpm"
-STORE_DIRS = (_PNPM_HOME, ".local/share/uv")
-"""Where installers keep downloads beside programs that the user runs.
-
-A run may write to them only through an overlay.
-"""
-_TOOL_PATH_VARIABLES = (
-    "VIRTUAL_ENV", "CONDA_PREFIX", "PYENV_ROOT", "RUSTUP_HOME", "NVM_DIR", "VOLTA_HOME",
-    "SDKMAN_DIR", "JAVA_HOME", "GOROOT", "BUN_INSTALL", "PNPM_HOME", "PYTHONPATH", "NODE_PATH",
-    "RBENV_ROOT", "NODENV_ROOT", "GOENV_ROOT", "JENV_ROOT", "ASDF_DIR", "ASDF_DATA_DIR", "FNM_DIR",
-    "PROTO_HOME", "MISE_INSTALLS_DIR", "UV_PYTHON_INSTALL_DIR", "UV_TOOL_DIR", "PIPX_HOME",
-    "GEM_HOME", "GEM_PATH", "MAVEN_HOME", "M2_HOME", "GRADLE_HOME", "ANDROID_HOME",
-    "ANDROID_SDK_ROOT", "DOTNET_ROOT", "FLUTTER_ROOT", "CUDA_HOME", "PLAYWRIGHT_BROWSERS_PATH",
-    "LD_LIBRARY_PATH", "LIBRARY_PATH", "CPATH", "PKG_CONFIG_PATH", "CLASSPATH", "PERL5LIB",
-    "RUBYLIB", "PIP_FIND_LINKS", "UV_FIND_LINKS", "PIP_CONSTRAINT", "UV_CONSTRAINT", "OPENSSL_CONF",
-    "HOMEBREW_PREFIX", "DEVELOPER_DIR", "SDKROOT", "DYLD_LIBRARY_PATH",
-    "DYLD_FALLBACK_LIBRARY_PATH",
-)  # fmt: skip
-"""Variables that point to directories and files of tools."""
+CACHE_DIRS = tuple(name for tool in TOOLS.values() for name in (*tool.caches, *tool.package_dirs))
+STORE_DIRS = tuple(name for tool in TOOLS.values() for name in tool.stores)
 _CERTIFICATE_VARIABLE = re.compile(
     r"(?:^|_)(?:CA_?(?:BUNDLE|CERTS?|FILE|INFO|PATH)|SSL_(?:CERT_(?:FILE|DIR)|ROOTS|VERIFY)"
     r"|PIP_CERT|DENO_CERT)(?:$|_)",
     re.IGNORECASE,
 )
 """Matches the variables that name certificate authorities. Nearly every tool has its own."""
-_MOVING_VARIABLES = {
-    "XDG_CONFIG_HOME": ".config", "XDG_CACHE_HOME": ".cache", "XDG_DATA_HOME": ".local/share",
-    "XDG_STATE_HOME": ".local/state", "CARGO_HOME": ".cargo", "GRADLE_USER_HOME": ".gradle",
-    "GOPATH": "go", "GOMODCACHE": "go/pkg", "GOCACHE": ".cache/go-build",
-    "PIP_CACHE_DIR": ".cache/pip", "UV_CACHE_DIR": ".cache/uv", "NPM_CONFIG_CACHE": ".npm",
-    "npm_config_cache": ".npm", "YARN_CACHE_FOLDER": ".cache/yarn",
-    "COREPACK_HOME": ".cache/node/corepack", "POETRY_CACHE_DIR": ".cache/pypoetry",
-    "POETRY_CONFIG_DIR": ".config/pypoetry", "WORKON_HOME": ".local/share/virtualenvs",
-    "COMPOSER_HOME": ".composer", "BUNDLE_USER_HOME": ".bundle",
-    "NUGET_PACKAGES": ".nuget/packages", "MISE_CONFIG_DIR": ".config/mise",
-    "MISE_DATA_DIR": ".local/share/mise", "MISE_STATE_DIR": ".local/state/mise",
-    "MISE_CACHE_DIR": ".cache/mise", "DIRENV_CONFIG": ".config/direnv", "PNPM_HOME": _PNPM_HOME,
-}  # fmt: skip
-"""Variables that move a directory out of the home directory, with the directory that each moves."""
-_MIXED_HOME_DIRS = (
-    ".cargo", ".local", "go", ".config", "Library", "Library/Application Support", "Library/Caches",
-)  # fmt: skip
-"""Directories in the home directory that hold credentials or personal data beside tools."""
+_MOVING_VARIABLES = dict(item for tool in TOOLS.values() for item in tool.moving_variables.items())
 LINKS_MAX = 40
 """The maximum length of a symlink chain, as in Linux."""
 CERTIFICATE_BYTES_MAX = 4 * 1024 * 1024
@@ -149,7 +92,7 @@ def list_cache_dirs(
 
 def build_store_variables(home: str, environ: Mapping[str, str], run_home: str) -> dict[str, str]:
     """Return the variables that make pnpm use a store in `run_home` instead of the user's."""
-    paths = list_cache_dirs(home, environ, (_PNPM_HOME, "Library/pnpm")).values()
+    paths = list_cache_dirs(home, environ, TOOLS["pnpm"].installations).values()
     names = ("npm_config_store_dir", "pnpm_config_store_dir")  # before and since version 11
     is_needed = "PNPM_HOME" in environ or any(map(os.path.isdir, paths))
     return dict.fromkeys(names if is_needed else (), os.path.join(run_home, ".pnpm-store"))
@@ -193,7 +136,12 @@ def find_tool_paths(
 
     `environments` are directories that may be virtual environments, whose Python is elsewhere.
     """
-    paths = {item.path for name in _HOME_TOOL_PATHS for item in list_locations(name, home, environ)}
+    paths = {
+        item.path
+        for tool in TOOLS.values()
+        for name in tool.installations
+        for item in list_locations(name, home, environ)
+    }
     paths.update(
         part
         for name, value in environ.items()
@@ -202,7 +150,10 @@ def find_tool_paths(
         if not has_private_key(part)
     )
     paths.update(
-        part for name in _TOOL_PATH_VARIABLES for part in environ.get(name, "").split(os.pathsep)
+        part
+        for tool in TOOLS.values()
+        for name in tool.path_variables
+        for part in environ.get(name, "").split(os.pathsep)
     )
     paths.update(get_waggle_install_paths())
     for entry in environ.get("PATH", "").split(os.pathsep):
@@ -259,7 +210,7 @@ def _is_outside_system_dirs(path: str) -> bool:
 
 def is_too_broad_to_expose(path: str, home: str) -> bool:
     """Return whether `path` holds much besides tools, like the home directory and its parents."""
-    mixed_dirs = {os.path.join(home, name) for name in _MIXED_HOME_DIRS}
+    mixed_dirs = {os.path.join(home, name) for tool in TOOLS.values() for name in tool.mixed_dirs}
     real = os.path.realpath(path)
     return real in mixed_dirs or f"{home}{os.sep}".startswith(f"{real.rstrip(os.sep)}{os.sep}")
 

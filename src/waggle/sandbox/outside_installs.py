@@ -12,6 +12,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from waggle.catalog.tools import TOOLS
 from waggle.errors import WaggleError
 from waggle.sandbox.file_trees import UNAVAILABLE, contains_any, translate_read_errors
 from waggle.sandbox.host_tools import is_within
@@ -26,15 +27,7 @@ _DROPS_PYTHONPATH = re.compile(
     r"|\bunset\s[^\n;&|]*\bPYTHONPATH\b"
     r"|\bPYTHONPATH\s*:?=(?![^\n;&|]*(?:PYTHONPATH|WAGGLE_REDIRECT))[^\n;&|]*"
 )
-_RUNNER_FILES = {
-    "make": ("Makefile", "makefile", "GNUmakefile"),
-    "just": ("justfile", "Justfile"),
-    "tox": ("tox.ini", "tox.toml"),
-    "npm": ("package.json",),
-    "pnpm": ("package.json",),
-    "yarn": ("package.json",),
-}
-"""The files from which a task runner takes its commands."""
+_RUNNER_FILES = {name: tool.task_files for name, tool in TOOLS.items() if tool.task_files}
 
 
 def list_path_prefixes(search_path: str) -> list[str]:

@@ -10,15 +10,13 @@ import base64
 import functools
 import re
 from collections.abc import Iterator
-from typing import Literal, TypeAlias
 from urllib.parse import unquote
 
 from msgspec import Struct
 
+from waggle.catalog.tools import Syntax
 from waggle.secretscan.local_values import looks_random
 
-Syntax: TypeAlias = Literal["lines", "properties", "xml", "shell", "credentials"]
-"""`lines` covers INI, TOML, YAML and JSON. A `credentials` file contains nothing else."""
 PLACEHOLDER = "withheld"
 """Replaces a value whose absence would be an error, as that of a Gradle property is."""
 

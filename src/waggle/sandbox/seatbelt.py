@@ -17,6 +17,7 @@ from pathlib import PurePath
 
 from msgspec import structs
 
+from waggle.catalog.tools import TOOLS
 from waggle.git.locate import Repository
 from waggle.sandbox import host_tools, mounts, object_snapshot
 from waggle.sandbox.base import (
@@ -47,11 +48,6 @@ _HOME_TOOL_PATHS = (
     "Library/Application Support/fnm",
 )  # fmt: skip
 """Where tools install themselves in a home directory only on macOS."""
-_PACKAGE_STORES = (
-    ".cargo/registry", ".cargo/git", "go/pkg", ".m2/repository", ".m2/wrapper", ".nuget/packages",
-    ".cache/pypoetry", ".local/share/virtualenvs", ".local/share/hatch", ".cache/node/corepack",
-)  # fmt: skip
-"""The caches that tests load packages from. Runs can read them, and get no other cache."""
 
 
 def create_sandboxes(
@@ -145,7 +141,7 @@ class SeatbeltSandbox(CopyingSandbox):
     def _is_cache_usable(self, name: str) -> bool:
         """Return whether runs use the user's cache `name` instead of an empty one."""
         real = os.path.realpath(os.path.join(self.home, name))
-        return name in _PACKAGE_STORES or host_tools.is_within(
+        return any(name in tool.package_dirs for tool in TOOLS.values()) or host_tools.is_within(
             real, _resolve_paths(self.policy.writable)
         )
 
@@ -199,7 +195,8 @@ class SeatbeltSandbox(CopyingSandbox):
             *(os.path.join(self.home, name) for name in _HOME_TOOL_PATHS),
             *(
                 location.path
-                for name in _PACKAGE_STORES
+                for tool in TOOLS.values()
+                for name in tool.package_dirs
                 for location in host_tools.list_locations(name, self.home, self.environ)
             ),
             str(PurePath(__file__).parents[2]),  # Python lists this directory to import waggle

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
+from waggle.catalog.tools import TOOLS
 from waggle.sandbox import redaction
 
 _SECRET_NAME = re.compile(
@@ -22,10 +23,7 @@ _GIT_TRANSPORT_NAME = re.compile(
 """Git's other variables could point a run at another repository."""
 _PROXY_NAME = re.compile(r"(?:https?|all|ftp)_proxy", re.IGNORECASE)
 _REGISTRY_NAME = re.compile(
-    r"(?!UV_PUBLISH|POETRY_PYPI_TOKEN|PDM_PUBLISH|CARGO_REGISTRY_TOKEN|MAVEN_GPG)"
-    r"(?:(?:NPM|NODE_AUTH|YARN|PNPM|BUN|COREPACK|DENO_AUTH|PIP|PIPENV|UV|POETRY|PDM|CARGO|RUSTUP"
-    r"|BUNDLE|COMPOSER|MAVEN|MVNW?|GRADLE|ORG_GRADLE|SBT|COURSIER|CONDA|MAMBA|NUGET|HEX"
-    r"|ARTIFACTORY|NEXUS|CODEARTIFACT)_|(?:GOPROXY|GOSUMDB|_?JAVA_(?:TOOL_)?OPT(?:ION)?S)$)",
+    "|".join(pattern for tool in TOOLS.values() for pattern in tool.registry_variables),
     re.IGNORECASE,
 )
 """The variables of package managers, except those that serve only to publish."""

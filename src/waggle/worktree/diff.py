@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
+from waggle.catalog.tools import TOOLS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.utils.globs import filter_protected_paths
@@ -237,21 +238,21 @@ SENSITIVE_FILE_KINDS = (
     ),
     SensitiveFileKind(
         description="your shell loads it when you enter the directory",
-        globs=(
-            "**/.envrc", "**/.tool-versions", "**/mise.toml", "**/.mise.toml", "**/mise.local.toml",
-            "**/.mise/**", "**/.autoenv", "**/.autoenv.zsh", "**/.env.fish",
+        globs=tuple(
+            glob for tool in TOOLS.values() for glob in tool.sensitive_globs.get("shell", ())
         ),
     ),
     SensitiveFileKind(
         description="configures your package manager",
-        globs=(
-            "**/.npmrc", "**/.yarnrc", "**/.yarnrc.yml", "**/.yarn/**", "**/.pnpmfile.cjs",
-            "**/.cargo/config.toml", "**/.cargo/config", "**/pip.conf",
+        globs=tuple(
+            glob for tool in TOOLS.values() for glob in tool.sensitive_globs.get("settings", ())
         ),
     ),
     SensitiveFileKind(
         description="runs when the project is installed or tested",
-        globs=("**/setup.py", "**/conftest.py", "**/sitecustomize.py", "**/*.pth", "**/build.rs"),
+        globs=tuple(
+            glob for tool in TOOLS.values() for glob in tool.sensitive_globs.get("code", ())
+        ),
         needs_confirmation=False,
     ),
 )  # fmt: skip

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from waggle.catalog.tools import Syntax
 from waggle.sandbox.policy import deny_all_keys
-from waggle.sandbox.redaction import Syntax, redact_settings, redact_value
+from waggle.sandbox.redaction import redact_settings, redact_value
 from waggle.sandbox.scrubbing import scrub_secrets
 from waggle.sandbox.variables import filter_variables
 

@@ -148,9 +148,8 @@ def describe_partial_enforcement(sandbox: Sandbox) -> str:
 
 def _build_allow_list(sandbox: Sandbox, model_hosts: AllowList) -> AllowList:
     policy = sandbox.policy
-    public = itertools.chain.from_iterable(registries.REGISTRY_HOSTS.values())
     granted_ports = (HostRule("localhost", port) for port in policy.ports)
-    listed = hosts.parse_rules((*public, *(policy.allowed_hosts or ())))
+    listed = hosts.parse_rules((*registries.REGISTRY_HOSTS, *(policy.allowed_hosts or ())))
     return AllowList(
         listed=(*listed, *granted_ports, *model_hosts.listed),
         configured=(*registries.find_mirror_rules(sandbox.settings), *model_hosts.configured),

@@ -7,30 +7,15 @@ storage.googleapis.com, although the Go proxy redirects large downloads to it.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
+from waggle.catalog.tools import TOOLS
 from waggle.sandbox import variables
 from waggle.sandbox.host_settings import HostSettings
 from waggle.sandbox.network import hosts
 from waggle.sandbox.network.hosts import HostRule
 
-REGISTRY_HOSTS: Mapping[str, tuple[str, ...]] = {
-    "Python": ("pypi.org", "files.pythonhosted.org", "conda.anaconda.org", "repo.anaconda.com"),
-    "JavaScript": (
-        "registry.npmjs.org", "registry.yarnpkg.com", "repo.yarnpkg.com", "jsr.io", "npm.jsr.io",
-        "registry.npmjs.com", "deno.land",
-    ),
-    "Rust": ("index.crates.io", "static.crates.io", "crates.io", "static.rust-lang.org"),
-    "Go": ("proxy.golang.org", "sum.golang.org"),
-    "Java": (
-        "repo.maven.apache.org", "repo1.maven.org", "plugins.gradle.org",
-        "plugins-artifacts.gradle.org", "services.gradle.org", "maven.google.com", "dl.google.com",
-    ),
-    "Ruby": ("rubygems.org", "api.rubygems.org", "index.rubygems.org"),
-    "PHP": ("repo.packagist.org", "packagist.org"),
-    ".NET": ("api.nuget.org",),
-    "Elixir": ("repo.hex.pm", "builds.hex.pm"),
-}  # fmt: skip
+REGISTRY_HOSTS = tuple(host for tool in TOOLS.values() for host in tool.registry_hosts)
 _NOT_A_SOURCE = re.compile(
     r"<!--.*?-->|\b(?:xmlns|xsi)[:\w]*\s*=\s*(?:\"[^\"]*\"|'[^']*')|(?:^|\s)(?:#|;|//\s)[^\n]*"
     r"|^[^\n=:]*(?:(?<!go)proxy|author|schema)[\"']?(?:[.-]url)?\s*[=: ][^\n]*",
