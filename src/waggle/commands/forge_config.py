@@ -135,7 +135,7 @@ def open_forge_driver(
     location = detect.detect_forge(
         remote_url,
         options,
-        kind="gitea" if settings.kind == "forgejo" else settings.kind,
+        kind=settings.kind,
         url=settings.url,
         repository=settings.repository,
     )
@@ -144,8 +144,6 @@ def open_forge_driver(
 
 def require_write_access(driver: ForgeDriver) -> Access:
     """Return what the token may do. Raise if it is refused, or if its user cannot write."""
-    from waggle.forge.errors import TOKEN_REQUIREMENTS
-
     access, location = driver.get_access(), driver.location
     if not access.can_write:
         raise WaggleError(
@@ -153,6 +151,6 @@ def require_write_access(driver: ForgeDriver) -> Access:
             f"the token of {access.login or 'this user'} cannot write to {location.repository}, so "
             "waggle could not open pull requests",
             "Nothing was changed. Give that user write access, and use a token that has "
-            f"{TOKEN_REQUIREMENTS[location.kind]}.",
+            f"{location.traits.token_requirements}.",
         )
     return access

@@ -2,6 +2,7 @@
 
 model.py           issues, pull requests, checks and reviews as plain values
 driver.py          the interface that every forge implements
+traits.py          what the shared code needs to know about a kind of forge
 errors.py          the ways in which a request to a forge fails
 http.py            the HTTP client that the drivers share
 http_cache.py      responses and rate limits that are remembered between processes

@@ -3,29 +3,23 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from contextlib import closing
 from urllib.parse import unquote, urlsplit
 
 import httpx
 
+from waggle.catalog.forges import FORGES, ForgeKind
 from waggle.errors import WaggleError
 from waggle.forge.http import HttpOptions
 from waggle.forge.http_transport import HttpTransport, Response, TransportError
-from waggle.forge.model import ForgeKind, ForgeLocation
+from waggle.forge.model import ForgeLocation
+from waggle.forge.traits import ForgeTraits, load_traits
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 
-_KIND_BY_HOST: dict[str, ForgeKind] = {
-    "github.com": "github", "gitlab.com": "gitlab", "gitea.com": "gitea", "codeberg.org": "gitea",
-}  # fmt: skip
-_HOST_ALIASES = {
-    "ssh.github.com": "github.com", "www.github.com": "github.com",
-    "altssh.gitlab.com": "gitlab.com", "www.gitlab.com": "gitlab.com",
-}  # fmt: skip
-_PROBE_PATHS: dict[ForgeKind, str] = {
-    "gitea": "/api/v1/version", "gitlab": "/api/v4/version", "github": "/api/v3/meta",
-}  # fmt: skip
+_ALL_TRAITS = {traits.kind: traits for traits in map(load_traits, reversed(FORGES))}
+"""One for each API, in the order in which a server is probed."""
+_WEB_HOSTS = dict(item for traits in _ALL_TRAITS.values() for item in traits.hosts.items())
 _SCP_PATTERN = re.compile(r"(?:[^/]*@)?(\[[0-9a-fA-F:]+\]|[^/:@\[\]]+):(?!:)(.+)")
 _SEGMENT_PATTERN = re.compile(r"(?!\.+$)[\w.+-]+")
 _HOST_PATTERN = re.compile(r"[\w.:-]+")
@@ -57,8 +51,8 @@ def parse_remote_url(remote_url: str) -> RemoteAddress | None:
         is_http or parts.scheme in {"ssh", "git", "git+ssh", "ssh+git"}
     ):
         return None
-    host = _HOST_ALIASES.get(host, host)
-    scheme = parts.scheme if is_http and host not in _KIND_BY_HOST else "https"
+    host = _WEB_HOSTS.get(host, host)
+    scheme = parts.scheme if is_http and host not in _WEB_HOSTS else "https"
     origin = f"{scheme}://{f'[{host}]' if ':' in host else host}"
     if is_http and port not in {None, 443 if parts.scheme == "https" else 80}:
         origin += f":{port}"
@@ -93,12 +87,11 @@ def detect_forge(
             "the git remote is not on a forge, because its URL names no host; nothing was changed",
             _SETTINGS_HINT,
         )
-    kind = kind or _KIND_BY_HOST.get(address.host)
-    kind = kind or ("github" if address.host.endswith(".ghe.com") else None)
+    kind = load_traits(kind).kind if kind else _find_kind_by_host(address.host)
     segments = remote.segments if remote else ()
     if home:
         prefixes = [home.segments]
-    elif address.is_http and address.host not in _KIND_BY_HOST:
+    elif address.is_http and address.host not in _WEB_HOSTS:
         prefixes = _list_prefixes(segments, kind, repository)
     else:
         prefixes = [()]  # paths for SSH leave out the forge's sub-path
@@ -107,9 +100,16 @@ def detect_forge(
         kind, prefix = _probe_forge(address.origin, prefixes, kind, options)
     if remote and remote.is_http and segments[: len(prefix)] == prefix:
         segments = segments[len(prefix) :]
-    repository = repository or "/".join(segments if kind == "gitlab" else segments[-2:])
+    repository = repository or "/".join(segments if FORGES[kind].has_subgroups else segments[-2:])
     _validate_repository(repository, kind)
     return ForgeLocation(kind=kind, url="/".join([address.origin, *prefix]), repository=repository)
+
+
+def _find_kind_by_host(host: str) -> ForgeKind | None:
+    for kind, traits in _ALL_TRAITS.items():
+        if host in traits.hosts or host.endswith(traits.host_suffixes):
+            return kind
+    return None
 
 
 def _list_prefixes(
@@ -119,14 +119,14 @@ def _list_prefixes(
     named = tuple(repository.split("/"))
     if segments[-len(named) :] == named:
         return [segments[: -len(named)]]
-    if kind in {"gitea", "github"}:
+    if kind and not FORGES[kind].has_subgroups:
         return [segments[:-2]]
     return [segments[:length] for length in range(max(len(segments) - 1, 1))]
 
 
 def _validate_repository(repository: str, kind: ForgeKind) -> None:
     names = repository.split("/")
-    has_valid_length = len(names) == 2 or (len(names) > 2 and kind == "gitlab")
+    has_valid_length = len(names) == 2 or (len(names) > 2 and FORGES[kind].has_subgroups)
     if not (has_valid_length and all(map(_SEGMENT_PATTERN.fullmatch, names))):
         raise WaggleError(
             "invalid",
@@ -142,8 +142,8 @@ def _probe_forge(
     """Return the kind and the sub-path of the first forge that answers."""
     with closing(HttpTransport(options.environ, options.now_ms)) as transport:
         for prefix in prefixes:
-            for probed, path in _iter_probes(kind):
-                url = "/".join([origin, *prefix]) + path
+            for traits in [_ALL_TRAITS[kind]] if kind else _ALL_TRAITS.values():
+                url = "/".join([origin, *prefix]) + traits.probe_path
                 try:
                     response = transport.exchange("GET", httpx.URL(url), {})
                 except (TransportError, httpx.InvalidURL) as error:
@@ -153,26 +153,20 @@ def _probe_forge(
                         f"{sanitize_line(str(error))}; nothing was changed",
                         f"Check the network and the address. {_SETTINGS_HINT}",
                     ) from None
-                if _is_forge_response(probed, response):
-                    return probed, prefix
+                if _is_forge_response(traits, response):
+                    return traits.kind, prefix
+    *names, last = (forge.name for forge in FORGES.values())
     raise WaggleError(
         "not_found",
-        f"{origin} does not answer like GitHub, GitLab, Gitea or Forgejo; nothing was changed",
+        f"{origin} does not answer like {', '.join(names)} or {last}; nothing was changed",
         _SETTINGS_HINT,
     )
 
 
-def _iter_probes(kind: ForgeKind | None) -> Iterator[tuple[ForgeKind, str]]:
-    return (probe for probe in _PROBE_PATHS.items() if kind in {None, probe[0]})
-
-
-def _is_forge_response(kind: ForgeKind, response: Response) -> bool:
+def _is_forge_response(traits: ForgeTraits, response: Response) -> bool:
     """Recognize a forge's version endpoint, including its refusal of anonymous users."""
-    status, body = response.status, response.body
-    if status not in {200, 401, 403} or "json" not in response.headers.get("content-type", ""):
-        return False
-    if kind == "github":
-        return "x-github-enterprise-version" in response.headers or b"installed_version" in body
-    if kind == "gitlab":
-        return b'"revision"' in body or b'"401 Unauthorized"' in body
-    return (status == 200 and b'"version"' in body) or b"Only signed in user" in body
+    return (
+        response.status in {200, 401, 403}
+        and "json" in response.headers.get("content-type", "")
+        and traits.is_probe_response(response.status, response.headers, response.body)
+    )

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
+from waggle.catalog.forges import FORGES
 from waggle.errors import WaggleError
-from waggle.forge.model import FORGE_NAMES, ForgeKind, ForgeLocation
+from waggle.forge.model import ForgeLocation
 from waggle.utils.text import format_epoch_ms
 
 ForgeFailure: TypeAlias = Literal[
@@ -25,18 +26,6 @@ _CODE_BY_FAILURE: dict[ForgeFailure, str] = {
     "unreachable": "unreachable",
     "bad_response": "unreachable",
     "unknown_outcome": "in_doubt",
-}
-
-TOKEN_REQUIREMENTS: dict[ForgeKind, str] = {
-    "github": (
-        "the `repo` scope, or write access to contents, issues, pull requests and commit statuses "
-        "and read access to checks and actions"
-    ),
-    "gitlab": "the `api` scope",
-    "gitea": (
-        "the scopes `write:issue`, `write:repository` and `read:user` (in an organization, also "
-        "`read:organization`)"
-    ),
 }
 
 
@@ -128,7 +117,7 @@ def make_bad_response_error(location: ForgeLocation, request: str, reason: str) 
     return ForgeError(
         "bad_response",
         f"the response of {location.url} to {request} cannot be used: {reason}",
-        f"Check that {location.url} is the current address of a {FORGE_NAMES[location.kind]} "
+        f"Check that {location.url} is the current address of a {FORGES[location.kind].name} "
         "server, and correct the remote's URL or [forge] in .waggle.toml if it is not.",
     )
 
@@ -148,7 +137,7 @@ def make_refusal_error(
 ) -> ForgeError:
     """Return the error for a 4xx response that is not a rate limit."""
     reason = f"HTTP {status}: {detail}" if detail else f"HTTP {status}"
-    requirements = TOKEN_REQUIREMENTS[location.kind]
+    requirements = location.traits.token_requirements
     failure: ForgeFailure
     if status == 401:
         failure = "bad_token"

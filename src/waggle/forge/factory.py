@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import cast
 from urllib.parse import urlsplit
 
 from waggle.forge.detect import parse_remote_url
@@ -10,6 +11,7 @@ from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import HOST_VARIABLE, find_token
+from waggle.forge.traits import load_driver_class
 from waggle.sandbox.network.hosts import is_loopback_host
 
 
@@ -23,18 +25,9 @@ def open_driver(location: ForgeLocation, remote_url: str, options: HttpOptions) 
         chosen = (remote.origin if remote else "", options.environ.get(HOST_VARIABLE, ""))
         _require_chosen_plain_http(location, chosen)
     token = find_token(location, options.environ, remote.host if remote else "")
-    client = HttpClient(location, token, options)
-    if location.kind == "github":
-        from waggle.forge.drivers.github import GitHubDriver
-
-        return GitHubDriver(client)
-    if location.kind == "gitlab":
-        from waggle.forge.drivers.gitlab import GitLabDriver
-
-        return GitLabDriver(client)
-    from waggle.forge.drivers.gitea import GiteaDriver
-
-    return GiteaDriver(client)
+    return cast(
+        "ForgeDriver", load_driver_class(location.kind)(HttpClient(location, token, options))
+    )
 
 
 def _require_chosen_plain_http(location: ForgeLocation, chosen_origins: tuple[str, ...]) -> None:

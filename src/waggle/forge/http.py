@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Generic, TypeAlias, TypeVar
-from urllib.parse import parse_qsl, quote
+from urllib.parse import parse_qsl
 
 import httpx
 import msgspec
@@ -76,7 +76,7 @@ class HttpClient:
 
     def __init__(self, location: ForgeLocation, token: Token, options: HttpOptions) -> None:
         self.location = location
-        self.repository_path = self.build_repository_path(location.repository)
+        self.repository_path = location.traits.build_repository_path(location.repository)
         self.headers = {"Accept": "application/json"}
         """Sent with every request to the forge. A driver may change them."""
         self._token = token
@@ -91,12 +91,6 @@ class HttpClient:
     def close(self) -> None:
         self._transport.close()
         self._cache.prune()
-
-    def build_repository_path(self, name: str) -> str:
-        """Return the path of a repository on this forge."""
-        if self.location.kind == "gitlab":
-            return f"/projects/{quote(name, safe='')}"
-        return f"/repos/{quote(name)}"
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -143,7 +137,7 @@ class HttpClient:
         headers do not announce the next page.
         """
         size = self._options.page_size
-        first = {**(params or {}), "limit" if self.location.kind == "gitea" else "per_page": size}
+        first = {**(params or {}), self.location.traits.page_size_parameter: size}
         page_type: Any = list[item_type] | None  # type: ignore[valid-type]  # Go encodes [] as null
         if field:
             page_type = msgspec.defstruct("Page", [(field, page_type)])
@@ -313,13 +307,14 @@ class HttpClient:
 
     def _wait_for_turn(self, *, is_write: bool) -> None:
         """Raise during a rate limit, and keep writes apart."""
-        state, kind, now_ms = self._read_rate_limit(), self.location.kind, self._options.now_ms()
-        if end_ms := rate_limit.find_block_end_ms(state, kind, now_ms, is_write=is_write):
+        traits = self.location.traits
+        state, now_ms = self._read_rate_limit(), self._options.now_ms()
+        if end_ms := rate_limit.find_block_end_ms(state, traits, now_ms, is_write=is_write):
             raise errors.make_rate_limit_error(self.location, end_ms)
-        if is_write and rate_limit.WRITE_INTERVAL_MS[kind]:
-            if delay_ms := rate_limit.compute_write_delay_ms(state, kind, now_ms):
+        if is_write and traits.write_interval_ms:
+            if delay_ms := rate_limit.compute_write_delay_ms(state, traits, now_ms):
                 self._options.sleep_s(delay_ms / 1000)
-            state = rate_limit.record_write(state, kind, self._options.now_ms())
+            state = rate_limit.record_write(state, traits, self._options.now_ms())
             self._cache.write(_RATE_LIMIT_KEY, state)
 
     def _check_response(

@@ -120,10 +120,8 @@ def _plan_question(
     key = f"question:{question.id}"
     asked_at = wanted.conversation.markers.get(format_marker(key))
     if asked_at is None:
-        about = ""
-        if task.revised_pull is not None:
-            # The forge shows this reference in the pull request, where the reviewer is waiting.
-            about = f" about {'!' if task.link.forge == 'gitlab' else '#'}{task.revised_pull}"
+        # The forge shows this reference in the pull request, where the reviewer is waiting.
+        about = f" about {task.revised_pull}" if task.revised_pull else ""
         text = (
             f"The agent that works on this issue has a question{about}:\n\n"
             f"{format_quote(question.text, QUESTION_CHARS_MAX)}\n\n"

@@ -28,8 +28,8 @@ class IssueTask(Struct, frozen=True, kw_only=True):
     has_landed: bool = False
     questions: tuple[AgentQuestion, ...] = ()
     """The questions that it waits for."""
-    revised_pull: int | None = None
-    """The open pull request that those questions concern, if any."""
+    revised_pull: str = ""
+    """The open pull request that those questions concern, such as `#12`, or empty."""
     failure: str = ""
     """Why it failed for good, or empty."""
     hook_quote: str = ""

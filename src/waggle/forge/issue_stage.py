@@ -72,16 +72,18 @@ def _load_linked_task(
         heads={name: tuple(head.id for head in field.heads) for name, field in fields.items()},
         has_landed=has_landed,
         questions=questions,
-        revised_pull=_find_open_pull_number(round_, task.id) if questions else None,
+        revised_pull=_format_open_pull(round_, task.id) if questions else "",
         failure=failure,
         hook_quote=quote_last_rejection(round_, snapshot.queue, task.id) if failure else "",
         edited_at=queued.edited_at,
     )
 
 
-def _find_open_pull_number(round_: Round, task: str) -> int | None:
+def _format_open_pull(round_: Round, task: str) -> str:
+    """Return the forge's reference to the open pull request of `task`, or "" if it has none."""
     pull = forge.read_current_pulls(round_.space.view.db, round_.get_trusted_replicas()).get(task)
-    return pull.number if pull is not None and pull.state == "open" else None
+    prefix = round_.driver.location.traits.pull_request_prefix
+    return f"{prefix}{pull.number}" if pull is not None and pull.state == "open" else ""
 
 
 def _list_open_questions(snapshot: Snapshot, task: str) -> tuple[AgentQuestion, ...]:

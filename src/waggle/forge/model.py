@@ -9,13 +9,11 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Literal, TypeAlias
 
+from waggle.catalog.forges import ForgeKind
+from waggle.forge.traits import ForgeTraits, load_traits
 from waggle.utils.model import Model
 
-ForgeKind: TypeAlias = Literal["github", "gitlab", "gitea"]
-"""Forgejo has Gitea's API."""
 CheckState: TypeAlias = Literal["pending", "success", "failure"]
-
-FORGE_NAMES: dict[ForgeKind, str] = {"github": "GitHub", "gitlab": "GitLab", "gitea": "Gitea"}
 
 
 class ForgeLocation(Model, frozen=True, kw_only=True):
@@ -28,13 +26,13 @@ class ForgeLocation(Model, frozen=True, kw_only=True):
     """`owner/name`, or `group/subgroup/name` on GitLab."""
 
     @property
+    def traits(self) -> ForgeTraits:
+        return load_traits(self.kind)
+
+    @property
     def api_url(self) -> str:
         """The root of the REST API, without a trailing slash."""
-        if self.kind != "github":
-            return f"{self.url}/api/{'v4' if self.kind == 'gitlab' else 'v1'}"
-        if self.url == "https://github.com" or self.url.endswith(".ghe.com"):
-            return self.url.replace("://", "://api.", 1)
-        return f"{self.url}/api/v3"
+        return self.traits.build_api_url(self.url)
 
 
 def format_repository_id(number: int, created: datetime | None) -> str:

@@ -8,7 +8,7 @@ from email.utils import parsedate_to_datetime
 
 from msgspec.structs import replace
 
-from waggle.forge.model import ForgeKind
+from waggle.forge.traits import ForgeTraits
 from waggle.utils.model import Model
 
 HOUR_MS = 3_600_000
@@ -16,10 +16,6 @@ BACKOFF_MS_MIN = 60_000
 """The first wait after a refusal that names no time. It doubles with each further one."""
 WAIT_MS_MAX = 6 * HOUR_MS
 """A longer wait is taken for a wrong header or a clock that was set back."""
-WRITE_INTERVAL_MS: dict[ForgeKind, int] = {"github": 1000, "gitlab": 1000, "gitea": 0}
-"""GitHub asks for a second between writes, and gitlab.com allows 60 comments a minute."""
-HOURLY_WRITES_MAX: dict[ForgeKind, int] = {"github": 450}
-"""GitHub allows an account 500, and its owner needs some of them."""
 
 
 class RateLimitState(Model, frozen=True, kw_only=True):
@@ -91,24 +87,24 @@ def _list_recent_writes(state: RateLimitState, now_ms: int) -> list[int]:
     return [time_ms for time_ms in state.write_times_ms if 0 <= now_ms - time_ms < HOUR_MS]
 
 
-def record_write(state: RateLimitState, kind: ForgeKind, now_ms: int) -> RateLimitState:
+def record_write(state: RateLimitState, traits: ForgeTraits, now_ms: int) -> RateLimitState:
     times_ms = (*_list_recent_writes(state, now_ms), now_ms)
-    return replace(state, write_times_ms=times_ms[-HOURLY_WRITES_MAX.get(kind, 1) :])
+    return replace(state, write_times_ms=times_ms[-(traits.hourly_writes_max or 1) :])
 
 
 def find_block_end_ms(
-    state: RateLimitState, kind: ForgeKind, now_ms: int, *, is_write: bool
+    state: RateLimitState, traits: ForgeTraits, now_ms: int, *, is_write: bool
 ) -> int | None:
     """Return when a request may be sent, or None if that is now."""
     if 0 < state.blocked_until_ms - now_ms <= WAIT_MS_MAX:
         return state.blocked_until_ms
     writes = _list_recent_writes(state, now_ms)
-    if is_write and kind in HOURLY_WRITES_MAX and len(writes) >= HOURLY_WRITES_MAX[kind]:
+    if is_write and 0 < traits.hourly_writes_max <= len(writes):
         return writes[0] + HOUR_MS
     return None
 
 
-def compute_write_delay_ms(state: RateLimitState, kind: ForgeKind, now_ms: int) -> int:
+def compute_write_delay_ms(state: RateLimitState, traits: ForgeTraits, now_ms: int) -> int:
     """Return how long a write must wait to keep its distance from the previous one."""
     writes = _list_recent_writes(state, now_ms)
-    return max(writes[-1] + WRITE_INTERVAL_MS[kind] - now_ms, 0) if writes else 0
+    return max(writes[-1] + traits.write_interval_ms - now_ms, 0) if writes else 0

@@ -6,12 +6,12 @@ import os
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
-from waggle.forge.errors import TOKEN_REQUIREMENTS, ForgeError
+from waggle.forge.errors import ForgeError
 from waggle.forge.model import ForgeLocation
-from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
+from waggle.sandbox.forge_tokens import OWN_TOKEN_VARIABLE, TOKEN_VARIABLES
 from waggle.utils.process import run_process
 
-TOKEN_VARIABLE = "WAGGLE_FORGE_TOKEN"  # noqa: S105 - the name of a variable
+TOKEN_VARIABLE = OWN_TOKEN_VARIABLE
 HOST_VARIABLE = "WAGGLE_FORGE_HOST"
 """Names the host that the token is for, if that is not the remote's."""
 CLI_TIMEOUT_S = 30
@@ -55,44 +55,24 @@ def _parse_host(address: str) -> str:
         return ""  # a malformed address matches no host
 
 
+def read_host(environ: Mapping[str, str], *names: str, default: str) -> str:
+    """Return the host in the first of the variables `names` that is set, or else in `default`."""
+    return _parse_host(next(filter(None, map(environ.get, names)), default))
+
+
 def list_token_variables(location: ForgeLocation, environ: Mapping[str, str]) -> list[str]:
-    """Return the variables whose token is meant for `location`, in order of precedence.
-
-    The variables of `gh` and `glab` belong to the host that those programs would send them to.
-    """
+    """Return the variables whose token is meant for `location`, in order of precedence."""
     host = _parse_host(location.url)
-
-    def read_host(*names: str, default: str) -> str:
-        return _parse_host(next(filter(None, map(environ.get, names)), default))
-
-    variables = [TOKEN_VARIABLE] if host == read_host(HOST_VARIABLE, default=location.url) else []
-    if location.kind == "gitea":
-        variables += ["GITEA_TOKEN", "FORGEJO_TOKEN"]
-    elif location.kind == "gitlab":
-        if host == read_host("GITLAB_HOST", "GITLAB_URI", "CI_SERVER_URL", default="gitlab.com"):
-            variables += ["GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN"]
-    elif host == "github.com":
-        if host == read_host("GITHUB_SERVER_URL", default=host):
-            variables += ["GH_TOKEN", "GITHUB_TOKEN"]
-    else:
-        if host == read_host("GH_HOST", default=location.url):
-            variables += ["GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"]
-        is_cloud_tenant = host.endswith(".ghe.com") and host == read_host("GH_HOST", default="")
-        if is_cloud_tenant or host == read_host("GITHUB_SERVER_URL", default=""):
-            variables += ["GH_TOKEN", "GITHUB_TOKEN"]
-    return variables
+    own = (
+        [TOKEN_VARIABLE] if host == read_host(environ, HOST_VARIABLE, default=location.url) else []
+    )
+    return [*own, *location.traits.list_token_variables(host, environ)]
 
 
 def _ask_forge_cli(location: ForgeLocation, environ: Mapping[str, str]) -> Token | None:
-    """Return the token that `gh` or `glab` has stored for the host, if any."""
-    host = urlsplit(location.url).netloc
-    if location.kind == "github":
-        argv, source = ["gh", "auth", "token", "--hostname", host], "`gh auth token`"
-    elif location.kind == "gitlab":
-        argv, source = ["glab", "config", "get", "token", "--host", host], "`glab`"
-    else:
-        return None
-    # Both programs would print a token from the environment, whichever host it is meant for.
+    """Return the token that the forge's own program has stored for the host, if any."""
+    argv = [*location.traits.token_command.split(), urlsplit(location.url).netloc]
+    # The program would print a token from the environment, whichever host it is meant for.
     hidden = {*TOKEN_VARIABLES, "OAUTH_TOKEN"}
     cli_environ = {name: value for name, value in environ.items() if name not in hidden}
     try:
@@ -100,11 +80,11 @@ def _ask_forge_cli(location: ForgeLocation, environ: Mapping[str, str]) -> Token
     except OSError:
         return None  # the program is not installed
     secret = result.stdout.decode(errors="replace").strip()
-    return Token(secret, source) if result.status == 0 and secret else None
+    return Token(secret, f"`{argv[0]}`") if result.status == 0 and secret else None
 
 
 def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host: str) -> Token:
-    """Return the token for `location` from the environment, `gh` or `glab`.
+    """Return the token for `location` from the environment or the forge's own program.
 
     Anyone who can commit to .waggle.toml can choose `location`, so a host other than `remote_host`
     gets a token from the environment only if the user names it in `HOST_VARIABLE`.
@@ -115,9 +95,9 @@ def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host:
         for name in list_token_variables(location, environ):
             if environ.get(name, "").strip():
                 return Token(environ[name], name)
-    # For a host that it does not know, `glab` prints the token that is stored without a host.
-    may_ask_cli = is_confirmed or location.kind != "gitlab" or host == "gitlab.com"
-    if may_ask_cli and (token := _ask_forge_cli(location, environ)):
+    traits = location.traits
+    may_ask_cli = is_confirmed or not traits.has_default_token or host in traits.hosts.values()
+    if traits.token_command and may_ask_cli and (token := _ask_forge_cli(location, environ)):
         return token
     if not is_confirmed:
         raise ForgeError(
@@ -132,12 +112,11 @@ def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host:
 def _make_no_token_error(location: ForgeLocation, environ: Mapping[str, str]) -> ForgeError:
     host = urlsplit(location.url).netloc
     message = f"found no token for {location.url}, so the forge was not contacted"
-    next_step = f"Set {TOKEN_VARIABLE} to a token that has {TOKEN_REQUIREMENTS[location.kind]}"
+    next_step = f"Set {TOKEN_VARIABLE} to a token that has {location.traits.token_requirements}"
     if TOKEN_VARIABLE not in list_token_variables(location, environ):
         next_step += f", and set {HOST_VARIABLE}={host}"
-    if location.kind != "gitea":
-        program = "gh" if location.kind == "github" else "glab"
-        next_step += f". Or run `{program} auth login --hostname {host}`"
-    if location.kind == "gitlab" and environ.get("CI_JOB_TOKEN"):
-        message += "; CI_JOB_TOKEN cannot read issues or open merge requests"
+    if location.traits.login_command:
+        next_step += f". Or run `{location.traits.login_command} {host}`"
+    for name, reason in location.traits.unusable_tokens.items():
+        message += f"; {name} {reason}" if environ.get(name) else ""
     return ForgeError("no_token", message, f"{next_step}.")

@@ -5,16 +5,15 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+from waggle.catalog.forges import FORGES
 from waggle.secretscan.local_values import SECRET_CHARS_MIN
 
 OWN_TOKEN_VARIABLE = "WAGGLE_FORGE_TOKEN"  # noqa: S105 - the name of a variable
-TOKEN_VARIABLES = (
-    OWN_TOKEN_VARIABLE, "GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN",
-    "GITHUB_ENTERPRISE_TOKEN", "GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "CI_JOB_TOKEN", "GITEA_TOKEN",
-    "GITEA_SERVER_TOKEN", "FORGEJO_TOKEN",
-)  # fmt: skip
+TOKEN_VARIABLES = frozenset({OWN_TOKEN_VARIABLE}).union(
+    *(forge.token_variables for forge in FORGES.values())
+)
 """The variables from which waggle and the forges' own programs read a token."""
-_CONFIG_DIRS = {"gh": "GH_CONFIG_DIR", "glab-cli": "GLAB_CONFIG_DIR", "tea": ""}
+_CONFIG_DIRS = dict(item for forge in FORGES.values() for item in forge.login_dirs.items())
 """Where those programs keep their logins below `~/.config`, with the variable that moves each."""
 
 
@@ -39,7 +38,7 @@ def remove_tokens(variables: Mapping[str, str], environ: Mapping[str, str]) -> d
 
 
 def list_login_dirs(home: str, environ: Mapping[str, str]) -> list[str]:
-    """Return the existing directories in which `gh`, `glab` and `tea` keep their tokens."""
+    """Return the existing directories in which the forges' own programs keep their tokens."""
     roots = (os.path.join(home, ".config"), environ.get("XDG_CONFIG_HOME"))
     paths = [os.path.join(root, name) for root in roots if root for name in _CONFIG_DIRS]
     paths += [environ.get(variable, "") for variable in _CONFIG_DIRS.values()]

@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 from tests.support.forge.scripted import Reply, run_scripted_server
 
+from waggle.catalog.forges import ForgeKind
 from waggle.errors import WaggleError
 from waggle.forge.detect import detect_forge
 from waggle.forge.http import HttpOptions
 from waggle.forge.http_transport import HttpTransport
-from waggle.forge.model import ForgeKind, ForgeLocation
+from waggle.forge.model import ForgeLocation
 
 OPTIONS = HttpOptions(now_ms=lambda: 0, sleep_s=lambda _seconds: None)
 MISSING = Reply(status=404)

@@ -12,16 +12,19 @@ from pathlib import Path
 
 import httpx
 import pytest
+from msgspec.structs import replace
 from tests.conftest import START_MS, FakeClock, git
 from tests.support.forge.scripted import Reply, ScriptedServer, run_scripted_server
 from tests.support.sync.hosts import write_self_signed_certificate
 
+from waggle.catalog.forges import ForgeKind
 from waggle.errors import WaggleError
 from waggle.forge import http, http_cache, http_transport, rate_limit
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
+from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, HttpOptions
-from waggle.forge.model import ForgeKind, ForgeLocation
+from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token
 from waggle.git.subprocess_git import Git
 from waggle.sandbox.network import hosts
@@ -210,7 +213,7 @@ def test_waits_double_until_a_request_succeeds(device: Device) -> None:
 
 
 def test_writes_are_paced_and_capped(device: Device, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(rate_limit.HOURLY_WRITES_MAX, "github", 3)
+    monkeypatch.setattr(GitHubDriver, "traits", replace(GitHubDriver.traits, hourly_writes_max=3))
     device.server.expect(*[Reply({})] * 5)
     for _ in range(3):
         device.post()

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from waggle.catalog.forges import ForgeKind
 from waggle.forge.errors import ForgeError
 from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpOptions
-from waggle.forge.model import ForgeKind, ForgeLocation
+from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token, find_token
 
 

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from waggle.catalog.forges import ForgeKind
 from waggle.commands import forge_config
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
@@ -21,7 +22,6 @@ from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.forge_settings import (
     NEEDS_HUMAN_LABEL,
     REQUIRED_SETTINGS,
-    ForgeKind,
     ForgeMode,
     ForgeSettings,
     find_invalid_setting,
@@ -164,11 +164,10 @@ def _detect_missing_settings(
 ) -> ForgeSettings:
     from waggle.forge.detect import detect_forge  # only commands that use the forge may load httpx
 
-    kind = values.get("kind")
     location = detect_forge(
         remote_url,
         forge_config.build_http_options(context),
-        kind="gitea" if kind == "forgejo" else kind,
+        kind=values.get("kind"),
         url=values.get("url", ""),
         repository=values.get("repository", ""),
     )

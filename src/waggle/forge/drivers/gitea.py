@@ -7,6 +7,7 @@ from typing import Literal
 from urllib.parse import quote
 
 from waggle.forge.drivers import gitea_schema as schema
+from waggle.forge.drivers.base import HttpDriver
 from waggle.forge.drivers.gitea_history import EditHistory
 from waggle.forge.errors import ForgeError, make_missing_label_error
 from waggle.forge.http import HttpClient, Params
@@ -15,7 +16,6 @@ from waggle.forge.model import (
     CiCheck,
     Comment,
     CommitStatus,
-    ForgeLocation,
     Issue,
     IssueLink,
     LabelEvent,
@@ -24,6 +24,7 @@ from waggle.forge.model import (
     ReviewComment,
     format_repository_id,
 )
+from waggle.forge.traits import ForgeTraits
 from waggle.utils.text import sanitize_line
 
 LABEL_UPDATE_LAG_MS = 2000
@@ -34,21 +35,30 @@ _REVIEW_STATES: dict[str, Literal["approved", "changes_requested", "commented"]]
 }  # fmt: skip
 
 
-class GiteaDriver:
+class GiteaDriver(HttpDriver):
     """A `ForgeDriver` for Gitea's API, which has no conditional requests and no rate limit."""
 
+    traits = ForgeTraits(
+        kind="gitea",
+        hosts={"gitea.com": "gitea.com", "codeberg.org": "codeberg.org"},
+        probe_path="/api/v1/version",
+        is_probe_response=lambda status, _headers, body: (
+            (status == 200 and b'"version"' in body) or b"Only signed in user" in body
+        ),
+        build_api_url=lambda url: f"{url}/api/v1",
+        page_size_parameter="limit",
+        token_requirements=(
+            "the scopes `write:issue`, `write:repository` and `read:user` (in an organization, "
+            "also `read:organization`)"
+        ),
+        list_token_variables=lambda _host, _environ: ["GITEA_TOKEN", "FORGEJO_TOKEN"],
+    )
+
     def __init__(self, client: HttpClient) -> None:
-        self._client = client
+        super().__init__(client)
         self._root = client.repository_path
         self._history = EditHistory(client)
         self._permissions: dict[str, str] = {}
-
-    @property
-    def location(self) -> ForgeLocation:
-        return self._client.location
-
-    def close(self) -> None:
-        self._client.close()
 
     # --- access and labels -----------------------------------------------------------------------
 
@@ -90,12 +100,9 @@ class GiteaDriver:
         return format_repository_id(self._repository.id, self._repository.created_at)
 
     def find_repository_id(self, name: str) -> str | None:
-        path = self._client.build_repository_path(name)
+        path = self.traits.build_repository_path(name)
         found = self._client.get_optional(path, schema.Repository)
         return format_repository_id(found.id, found.created_at) if found else None
-
-    def redact_token(self, text: str) -> str:
-        return self._client.redact_token(text)
 
     @cached_property
     def _assignees(self) -> set[str]:

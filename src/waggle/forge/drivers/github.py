@@ -6,6 +6,7 @@ asks for what it needs in every round, and keeps its URLs stable so that their E
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cached_property
 from typing import Literal
 from urllib.parse import quote
@@ -14,6 +15,7 @@ import msgspec
 
 from waggle.forge.drivers import github_graphql as graphql
 from waggle.forge.drivers import github_types as api
+from waggle.forge.drivers.base import HttpDriver
 from waggle.forge.drivers.github_checks import CheckReader
 from waggle.forge.drivers.github_types import get_login, to_ms
 from waggle.forge.errors import ForgeError, make_missing_label_error
@@ -23,7 +25,6 @@ from waggle.forge.model import (
     CiCheck,
     Comment,
     CommitStatus,
-    ForgeLocation,
     Issue,
     IssueLink,
     LabelEvent,
@@ -32,6 +33,8 @@ from waggle.forge.model import (
     ReviewComment,
     format_repository_id,
 )
+from waggle.forge.tokens import read_host
+from waggle.forge.traits import ForgeTraits
 
 API_VERSION = "2022-11-28"
 LABEL_DESCRIPTION_CHARS_MAX = 100
@@ -45,26 +48,59 @@ _REVIEW_STATES: dict[str, Literal["approved", "changes_requested", "commented"]]
 }  # fmt: skip
 
 
-class GitHubDriver:
+def _build_api_url(url: str) -> str:
+    is_cloud = url == "https://github.com" or url.endswith(".ghe.com")
+    return url.replace("://", "://api.", 1) if is_cloud else f"{url}/api/v3"
+
+
+def _list_token_variables(host: str, environ: Mapping[str, str]) -> list[str]:
+    """Return the variables whose token `gh` would send to `host`."""
+    if host == "github.com":
+        is_meant = host == read_host(environ, "GITHUB_SERVER_URL", default=host)
+        return ["GH_TOKEN", "GITHUB_TOKEN"] if is_meant else []
+    variables = []
+    chosen_host = read_host(environ, "GH_HOST", default="")
+    if host == chosen_host or not environ.get("GH_HOST"):
+        variables += ["GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"]
+    is_cloud_tenant = host.endswith(".ghe.com") and host == chosen_host
+    if is_cloud_tenant or host == read_host(environ, "GITHUB_SERVER_URL", default=""):
+        variables += ["GH_TOKEN", "GITHUB_TOKEN"]
+    return variables
+
+
+class GitHubDriver(HttpDriver):
     """Implements `ForgeDriver` with GitHub's REST API, and with GraphQL where that has gaps."""
+
+    traits = ForgeTraits(
+        kind="github",
+        hosts=dict.fromkeys(("github.com", "ssh.github.com", "www.github.com"), "github.com"),
+        host_suffixes=(".ghe.com",),
+        probe_path="/api/v3/meta",
+        is_probe_response=lambda _status, headers, body: (
+            "x-github-enterprise-version" in headers or b"installed_version" in body
+        ),
+        build_api_url=_build_api_url,
+        write_interval_ms=1000,  # as GitHub asks
+        hourly_writes_max=450,  # GitHub allows an account 500, and its owner needs some of them
+        token_requirements=(
+            "the `repo` scope, or write access to contents, issues, pull requests and commit "
+            "statuses and read access to checks and actions"
+        ),
+        list_token_variables=_list_token_variables,
+        token_command="gh auth token --hostname",  # noqa: S106 - not a secret
+        login_command="gh auth login --hostname",
+    )
 
     def __init__(self, client: HttpClient) -> None:
         client.headers = {
             "Accept": "application/vnd.github+json",
             "X-GitHub-Api-Version": API_VERSION,
         }
-        self._client = client
+        super().__init__(client)
         self._repo = client.repository_path
         self._checks = CheckReader(client)
         self._can_write_by_login: dict[str, bool] = {}
         self._missing_endpoints: set[str] = set()
-
-    @property
-    def location(self) -> ForgeLocation:
-        return self._client.location
-
-    def close(self) -> None:
-        self._client.close()
 
     # --- access and labels -----------------------------------------------------------------------
 
@@ -113,11 +149,8 @@ class GitHubDriver:
         return format_repository_id(self._repository.id, self._repository.created_at)
 
     def find_repository_id(self, name: str) -> str | None:
-        found = self._client.get_optional(self._client.build_repository_path(name), api.Repository)
+        found = self._client.get_optional(self.traits.build_repository_path(name), api.Repository)
         return format_repository_id(found.id, found.created_at) if found else None
-
-    def redact_token(self, text: str) -> str:
-        return self._client.redact_token(text)
 
     def can_write(self, login: str) -> bool:
         if login.endswith(graphql.BOT_SUFFIX):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from urllib.parse import quote
 
 from waggle.forge.drivers import gitlab_responses as responses
+from waggle.forge.drivers.base import HttpDriver
 from waggle.forge.drivers.gitlab_notes import build_reviews, list_editors, list_verdicts
 from waggle.forge.drivers.gitlab_pipelines import Pipelines
 from waggle.forge.drivers.gitlab_text import escape_quick_actions, format_title
@@ -17,7 +18,6 @@ from waggle.forge.model import (
     CiCheck,
     Comment,
     CommitStatus,
-    ForgeLocation,
     Issue,
     IssueLink,
     LabelEvent,
@@ -25,6 +25,8 @@ from waggle.forge.model import (
     Review,
     format_repository_id,
 )
+from waggle.forge.tokens import read_host
+from waggle.forge.traits import ForgeTraits
 
 WORK_ITEMS_PER_QUERY = 100
 
@@ -49,26 +51,44 @@ query($path: ID!, $iids: [String!], $after: String) {
 }"""
 
 
-class GitLabDriver:
+def _list_token_variables(host: str, environ: Mapping[str, str]) -> list[str]:
+    """Return the variables whose token `glab` would send to `host`."""
+    chosen = read_host(environ, "GITLAB_HOST", "GITLAB_URI", "CI_SERVER_URL", default="gitlab.com")
+    return ["GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN"] if host == chosen else []
+
+
+class GitLabDriver(HttpDriver):
     """A `ForgeDriver` for one GitLab project.
 
     Confidential issues and internal notes are left out. Their text would otherwise reach the log
     and merge requests, which people can read who may not see the originals.
     """
 
+    traits = ForgeTraits(
+        kind="gitlab",
+        hosts=dict.fromkeys(("gitlab.com", "altssh.gitlab.com", "www.gitlab.com"), "gitlab.com"),
+        probe_path="/api/v4/version",
+        is_probe_response=lambda _status, _headers, body: (
+            b'"revision"' in body or b'"401 Unauthorized"' in body
+        ),
+        build_api_url=lambda url: f"{url}/api/v4",
+        build_repository_path=lambda name: f"/projects/{quote(name, safe='')}",
+        write_interval_ms=1000,  # gitlab.com allows 60 comments a minute
+        pull_request_prefix="!",
+        token_requirements="the `api` scope",  # noqa: S106 - not a secret
+        list_token_variables=_list_token_variables,
+        unusable_tokens={"CI_JOB_TOKEN": "cannot read issues or open merge requests"},
+        token_command="glab config get token --host",  # noqa: S106 - not a secret
+        login_command="glab auth login --hostname",
+        has_default_token=True,
+    )
+
     def __init__(self, client: HttpClient) -> None:
-        self._client = client
+        super().__init__(client)
         self._project = client.repository_path
         self._pipelines = Pipelines(client)
         self._can_write_by_login: dict[str, bool] = {}
         self._commented_paths: set[str] = set()
-
-    @property
-    def location(self) -> ForgeLocation:
-        return self._client.location
-
-    def close(self) -> None:
-        self._client.close()
 
     def _get_path(self, item: Issue | PullRequest) -> str:
         """Return the resource of `item`. Issues and merge requests are numbered separately."""
@@ -110,12 +130,9 @@ class GitLabDriver:
         return format_repository_id(self._repository.id, self._repository.created_at)
 
     def find_repository_id(self, name: str) -> str | None:
-        path = self._client.build_repository_path(name)
+        path = self.traits.build_repository_path(name)
         found = self._client.get_optional(path, responses.Project)
         return format_repository_id(found.id, found.created_at) if found else None
-
-    def redact_token(self, text: str) -> str:
-        return self._client.redact_token(text)
 
     def can_write(self, login: str) -> bool:
         if login and login not in self._can_write_by_login:

@@ -13,9 +13,9 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.catalog.forges import FORGES, ForgeKind
 from waggle.utils.text import describe_validation_error
 
-ForgeKind = Literal["github", "gitlab", "gitea", "forgejo"]
 ForgeMode = Literal["task", "batch"]
 DEFAULT_LABEL = "waggle"
 NEEDS_HUMAN_LABEL = "needs-human"
@@ -54,12 +54,14 @@ def find_invalid_setting(table: object) -> str | None:
     for name, choices in (("kind", get_args(ForgeKind)), ("mode", get_args(ForgeMode))):
         if name in table and table[name] not in choices:
             return f"forge.{name}: {table[name]!r} is not one of {', '.join(choices)}"
-    placeholders = {"kind": "github", "url": "https://github.com", "repository": "owner/name"}
+    placeholders = {"kind": min(FORGES), "url": "https://example.com", "repository": "owner/name"}
     try:
         settings = msgspec.convert(placeholders | dict(table), ForgeSettings)
     except msgspec.ValidationError as error:
         return f"forge.{describe_validation_error(error)}"
-    return _find_invalid_text(settings)
+    return _find_invalid_text(
+        settings, allows_subgroups="kind" not in table or FORGES[settings.kind].has_subgroups
+    )
 
 
 def list_missing_settings(table: Mapping[str, Any]) -> list[str]:
@@ -72,12 +74,12 @@ def is_repository_name(name: str) -> bool:
     return bool(_REPOSITORY.fullmatch(name)) and not {".", ".."} & {*name.split("/")}
 
 
-def _find_invalid_text(settings: ForgeSettings) -> str | None:
+def _find_invalid_text(settings: ForgeSettings, *, allows_subgroups: bool) -> str | None:
     if not _is_plain_web_address(settings.url):
         # The value is not repeated, because it may contain a password.
         return "forge.url must be an address such as https://github.com, with no user name or query"
     if not is_repository_name(settings.repository) or (
-        settings.repository.count("/") > 1 and settings.kind in {"gitea", "forgejo"}
+        settings.repository.count("/") > 1 and not allows_subgroups
     ):
         return f"forge.repository: {settings.repository!r} does not have the form OWNER/NAME"
     label = settings.label
