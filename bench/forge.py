@@ -29,12 +29,13 @@ from tests.support.forge.world import ForgeWorld
 
 from bench import pages
 from bench.speed.timing import report_progress
+from waggle.catalog.forges import FORGES, ForgeKind
 from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.drivers.gitlab import GitLabDriver
 from waggle.forge.http import RECALL_AGE_S_MAX, SETTLE_MS, HttpClient, HttpOptions
 from waggle.forge.http_transport import HttpTransport, Response
-from waggle.forge.model import FORGE_NAMES, ForgeKind, PullRequest
+from waggle.forge.model import PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.tokens import Token
 
@@ -42,6 +43,7 @@ POLL_S = 60
 POLLS_PER_HOUR = 3600 // POLL_S
 GITHUB_REQUESTS_PER_HOUR = 5000
 DRIVERS = {"github": GitHubDriver, "gitlab": GitLabDriver, "gitea": GiteaDriver}
+FORGE_NAMES = {kind: forge.name for kind, forge in FORGES.items() if kind in DRIVERS}
 
 
 @dataclass(frozen=True)

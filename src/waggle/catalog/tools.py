@@ -14,7 +14,7 @@ Syntax: TypeAlias = Literal["lines", "properties", "xml", "shell", "credentials"
 """`lines` covers INI, TOML, YAML and JSON. A `credentials` file contains nothing else."""
 
 
-class Tool(Struct, frozen=True, kw_only=True):
+class HostTool(Struct, frozen=True, kw_only=True):
     """Where a package manager, version manager or task runner keeps its files."""
 
     installations: tuple[str, ...] = ()
@@ -49,8 +49,8 @@ class Tool(Struct, frozen=True, kw_only=True):
     """A project's files that the shell loads for it, that configure it, or that it runs."""
 
 
-TOOLS: Mapping[str, Tool] = {
-    "home directory": Tool(
+TOOLS: Mapping[str, HostTool] = {
+    "home directory": HostTool(
         installations=(".local/bin", ".local/lib"),
         mixed_dirs=(
             ".local", ".config", "Library", "Library/Application Support", "Library/Caches",
@@ -60,7 +60,7 @@ TOOLS: Mapping[str, Tool] = {
             "XDG_DATA_HOME": ".local/share", "XDG_STATE_HOME": ".local/state",
         },
     ),
-    "node": Tool(
+    "node": HostTool(
         installations=(
             ".nvm", ".volta", ".local/share/fnm", ".fnm", ".nodenv",
             "Library/Application Support/fnm",
@@ -69,7 +69,7 @@ TOOLS: Mapping[str, Tool] = {
         caches=("Library/Caches/node-gyp",),
         inherited_files={"lines": (".node-version", ".nvmrc")},
     ),
-    "npm": Tool(
+    "npm": HostTool(
         caches=(".npm",),
         moving_variables={"NPM_CONFIG_CACHE": ".npm", "npm_config_cache": ".npm"},
         inherited_files={"lines": (".npmrc",)},
@@ -81,7 +81,7 @@ TOOLS: Mapping[str, Tool] = {
         registry_variables=("NPM_", "NODE_AUTH_"),
         sensitive_globs={"settings": ("**/.npmrc",)},
     ),
-    "pnpm": Tool(
+    "pnpm": HostTool(
         installations=(".local/share/pnpm", "Library/pnpm"),
         path_variables=("PNPM_HOME",),
         stores=(".local/share/pnpm",),
@@ -96,7 +96,7 @@ TOOLS: Mapping[str, Tool] = {
         registry_variables=("PNPM_",),
         sensitive_globs={"settings": ("**/.pnpmfile.cjs",)},
     ),
-    "yarn": Tool(
+    "yarn": HostTool(
         caches=(".cache/yarn", ".yarn/berry/cache", "Library/Caches/Yarn"),
         moving_variables={"YARN_CACHE_FOLDER": ".cache/yarn"},
         inherited_files={"lines": (".yarnrc", ".yarnrc.yml")},
@@ -106,13 +106,13 @@ TOOLS: Mapping[str, Tool] = {
         registry_variables=("YARN_",),
         sensitive_globs={"settings": ("**/.yarnrc", "**/.yarnrc.yml", "**/.yarn/**")},
     ),
-    "corepack": Tool(
+    "corepack": HostTool(
         caches=("Library/Caches/node/corepack",),
         package_dirs=(".cache/node/corepack",),
         moving_variables={"COREPACK_HOME": ".cache/node/corepack"},
         registry_variables=("COREPACK_",),
     ),
-    "bun": Tool(
+    "bun": HostTool(
         installations=(".bun/bin",),
         path_variables=("BUN_INSTALL",),
         caches=(".bun/install/cache",),
@@ -120,17 +120,17 @@ TOOLS: Mapping[str, Tool] = {
         project_files=("bunfig.toml",),
         registry_variables=("BUN_",),
     ),
-    "deno": Tool(
+    "deno": HostTool(
         installations=(".deno/bin",),
         caches=("Library/Caches/deno",),
         registry_hosts=("jsr.io", "npm.jsr.io", "deno.land"),
         registry_variables=("DENO_AUTH_",),
     ),
-    "playwright": Tool(
+    "playwright": HostTool(
         installations=(".cache/ms-playwright", "Library/Caches/ms-playwright"),
         path_variables=("PLAYWRIGHT_BROWSERS_PATH",),
     ),
-    "python": Tool(
+    "python": HostTool(
         installations=(".pyenv", "Library/Python"),
         path_variables=("VIRTUAL_ENV", "PYENV_ROOT", "PYTHONPATH"),
         inherited_files={"lines": (".python-version",)},
@@ -138,7 +138,7 @@ TOOLS: Mapping[str, Tool] = {
             "code": ("**/setup.py", "**/conftest.py", "**/sitecustomize.py", "**/*.pth"),
         },
     ),
-    "pip": Tool(
+    "pip": HostTool(
         path_variables=("PIP_FIND_LINKS", "PIP_CONSTRAINT"),
         caches=(".cache/pip", "Library/Caches/pip"),
         moving_variables={"PIP_CACHE_DIR": ".cache/pip"},
@@ -154,7 +154,7 @@ TOOLS: Mapping[str, Tool] = {
         registry_variables=("PIP_",),
         sensitive_globs={"settings": ("**/pip.conf",)},
     ),
-    "uv": Tool(
+    "uv": HostTool(
         installations=(
             ".local/share/uv", "Library/Application Support/uv/python",
             "Library/Application Support/uv/tools",
@@ -171,7 +171,7 @@ TOOLS: Mapping[str, Tool] = {
         file_variables={"lines": ("UV_CONFIG_FILE",), "credentials": ("SSL_CLIENT_CERT",)},
         registry_variables=("UV_(?!PUBLISH)",),
     ),
-    "poetry": Tool(
+    "poetry": HostTool(
         installations=("Library/Application Support/pypoetry/venv",),
         caches=("Library/Caches/pypoetry",),
         package_dirs=(".cache/pypoetry",),
@@ -188,27 +188,27 @@ TOOLS: Mapping[str, Tool] = {
         },
         registry_variables=("POETRY_(?!PYPI_TOKEN)",),
     ),
-    "pdm": Tool(
+    "pdm": HostTool(
         settings_files={
             "lines": (".config/pdm/config.toml", "Library/Application Support/pdm/config.toml"),
         },
         registry_variables=("PDM_(?!PUBLISH)",),
     ),
-    "pipenv": Tool(
+    "pipenv": HostTool(
         package_dirs=(".local/share/virtualenvs",),
         moving_variables={"WORKON_HOME": ".local/share/virtualenvs"},
         project_files=("Pipfile",),
         registry_variables=("PIPENV_",),
     ),
-    "hatch": Tool(
+    "hatch": HostTool(
         caches=("Library/Application Support/hatch/env",),
         package_dirs=(".local/share/hatch",),
     ),
-    "pipx": Tool(
+    "pipx": HostTool(
         installations=(".local/share/pipx", "Library/Application Support/pipx"),
         path_variables=("PIPX_HOME",),
     ),
-    "conda": Tool(
+    "conda": HostTool(
         installations=("miniconda3", "anaconda3", "miniforge3"),
         path_variables=("CONDA_PREFIX",),
         settings_files={
@@ -221,8 +221,8 @@ TOOLS: Mapping[str, Tool] = {
         registry_hosts=("conda.anaconda.org", "repo.anaconda.com"),
         registry_variables=("CONDA_", "MAMBA_"),
     ),
-    "tox": Tool(task_files=("tox.ini", "tox.toml")),
-    "cargo": Tool(
+    "tox": HostTool(task_files=("tox.ini", "tox.toml")),
+    "cargo": HostTool(
         installations=(".cargo/bin", ".cargo/env"),
         mixed_dirs=(".cargo",),
         package_dirs=(".cargo/registry", ".cargo/git"),
@@ -236,14 +236,14 @@ TOOLS: Mapping[str, Tool] = {
             "code": ("**/build.rs",),
         },
     ),
-    "rustup": Tool(
+    "rustup": HostTool(
         installations=(".rustup",),
         path_variables=("RUSTUP_HOME",),
         inherited_files={"lines": ("rust-toolchain", "rust-toolchain.toml")},
         registry_hosts=("static.rust-lang.org",),
         registry_variables=("RUSTUP_",),
     ),
-    "go": Tool(
+    "go": HostTool(
         installations=("go/bin", "sdk", ".goenv"),
         path_variables=("GOROOT", "GOENV_ROOT"),
         mixed_dirs=("go",),
@@ -256,13 +256,13 @@ TOOLS: Mapping[str, Tool] = {
         registry_hosts=("proxy.golang.org", "sum.golang.org"),
         registry_variables=("GOPROXY$", "GOSUMDB$"),
     ),
-    "java": Tool(
+    "java": HostTool(
         installations=(".sdkman", ".jenv", "Library/Java/JavaVirtualMachines"),
         path_variables=("SDKMAN_DIR", "JAVA_HOME", "JENV_ROOT", "CLASSPATH"),
         inherited_files={"lines": (".java-version",)},
         registry_variables=("_?JAVA_(?:TOOL_)?OPT(?:ION)?S$",),
     ),
-    "maven": Tool(
+    "maven": HostTool(
         path_variables=("MAVEN_HOME", "M2_HOME"),
         package_dirs=(".m2/repository", ".m2/wrapper"),
         settings_files={
@@ -274,7 +274,7 @@ TOOLS: Mapping[str, Tool] = {
         registry_hosts=("repo.maven.apache.org", "repo1.maven.org"),
         registry_variables=("MAVEN_(?!GPG)", "MVNW?_"),
     ),
-    "gradle": Tool(
+    "gradle": HostTool(
         path_variables=("GRADLE_HOME",),
         caches=(".gradle/caches", ".gradle/wrapper"),
         moving_variables={"GRADLE_USER_HOME": ".gradle"},
@@ -287,37 +287,37 @@ TOOLS: Mapping[str, Tool] = {
         ),
         registry_variables=("GRADLE_", "ORG_GRADLE_"),
     ),
-    "sbt": Tool(
+    "sbt": HostTool(
         settings_files={
             "lines": (".sbt/repositories",),
             "credentials": (".sbt/.credentials", ".ivy2/.credentials"),
         },
         registry_variables=("SBT_", "COURSIER_"),
     ),
-    "android": Tool(
+    "android": HostTool(
         installations=("Library/Android/sdk",),
         path_variables=("ANDROID_HOME", "ANDROID_SDK_ROOT"),
         registry_hosts=("maven.google.com", "dl.google.com"),
     ),
-    "ruby": Tool(
+    "ruby": HostTool(
         installations=(".rbenv", ".rvm", ".rubies"),
         path_variables=("RBENV_ROOT", "RUBYLIB"),
         inherited_files={"lines": (".ruby-version",)},
     ),
-    "gem": Tool(
+    "gem": HostTool(
         installations=(".gem/ruby", ".local/share/gem/ruby"),
         path_variables=("GEM_HOME", "GEM_PATH"),
         settings_files={"lines": (".gemrc", ".config/gem/gemrc")},
         file_variables={"lines": ("GEMRC",)},
         registry_hosts=("rubygems.org", "api.rubygems.org", "index.rubygems.org"),
     ),
-    "bundler": Tool(
+    "bundler": HostTool(
         moving_variables={"BUNDLE_USER_HOME": ".bundle"},
         settings_files={"lines": (".bundle/config",)},
         file_variables={"lines": ("BUNDLE_USER_CONFIG",)},
         registry_variables=("BUNDLE_",),
     ),
-    "composer": Tool(
+    "composer": HostTool(
         caches=("Library/Caches/composer",),
         moving_variables={"COMPOSER_HOME": ".composer"},
         settings_files={
@@ -327,7 +327,7 @@ TOOLS: Mapping[str, Tool] = {
         registry_hosts=("repo.packagist.org", "packagist.org"),
         registry_variables=("COMPOSER_",),
     ),
-    "dotnet": Tool(
+    "dotnet": HostTool(
         path_variables=("DOTNET_ROOT",),
         package_dirs=(".nuget/packages",),
         moving_variables={"NUGET_PACKAGES": ".nuget/packages"},
@@ -336,28 +336,28 @@ TOOLS: Mapping[str, Tool] = {
         registry_hosts=("api.nuget.org",),
         registry_variables=("NUGET_",),
     ),
-    "hex": Tool(registry_hosts=("repo.hex.pm", "builds.hex.pm"), registry_variables=("HEX_",)),
-    "cc": Tool(
+    "hex": HostTool(registry_hosts=("repo.hex.pm", "builds.hex.pm"), registry_variables=("HEX_",)),
+    "cc": HostTool(
         path_variables=(
             "LD_LIBRARY_PATH", "LIBRARY_PATH", "CPATH", "PKG_CONFIG_PATH", "DYLD_LIBRARY_PATH",
             "DYLD_FALLBACK_LIBRARY_PATH",
         ),
     ),
-    "xcode": Tool(
+    "xcode": HostTool(
         installations=("Library/Developer/Toolchains",),
         path_variables=("DEVELOPER_DIR", "SDKROOT"),
     ),
-    "cuda": Tool(path_variables=("CUDA_HOME",)),
-    "flutter": Tool(path_variables=("FLUTTER_ROOT",)),
-    "perl": Tool(path_variables=("PERL5LIB",)),
-    "openssl": Tool(path_variables=("OPENSSL_CONF",)),
-    "proto": Tool(path_variables=("PROTO_HOME",)),
-    "opam": Tool(installations=(".opam",)),
-    "ghcup": Tool(installations=(".ghcup",)),
-    "juliaup": Tool(installations=(".juliaup",)),
-    "make": Tool(task_files=("Makefile", "makefile", "GNUmakefile")),
-    "just": Tool(task_files=("justfile", "Justfile")),
-    "mise": Tool(
+    "cuda": HostTool(path_variables=("CUDA_HOME",)),
+    "flutter": HostTool(path_variables=("FLUTTER_ROOT",)),
+    "perl": HostTool(path_variables=("PERL5LIB",)),
+    "openssl": HostTool(path_variables=("OPENSSL_CONF",)),
+    "proto": HostTool(path_variables=("PROTO_HOME",)),
+    "opam": HostTool(installations=(".opam",)),
+    "ghcup": HostTool(installations=(".ghcup",)),
+    "juliaup": HostTool(installations=(".juliaup",)),
+    "make": HostTool(task_files=("Makefile", "makefile", "GNUmakefile")),
+    "just": HostTool(task_files=("justfile", "Justfile")),
+    "mise": HostTool(
         installations=(
             ".local/share/mise", ".local/state/mise/trusted-configs",
             ".local/state/mise/ignored-configs",
@@ -376,7 +376,7 @@ TOOLS: Mapping[str, Tool] = {
             "shell": ("**/mise.toml", "**/.mise.toml", "**/mise.local.toml", "**/.mise/**"),
         },
     ),
-    "asdf": Tool(
+    "asdf": HostTool(
         installations=(".asdf",),
         path_variables=("ASDF_DIR", "ASDF_DATA_DIR"),
         inherited_files={"lines": (".tool-versions",)},
@@ -384,7 +384,7 @@ TOOLS: Mapping[str, Tool] = {
         file_variables={"lines": ("ASDF_CONFIG_FILE",)},
         sensitive_globs={"shell": ("**/.tool-versions",)},
     ),
-    "direnv": Tool(
+    "direnv": HostTool(
         installations=(".local/share/direnv/allow",),
         moving_variables={"DIRENV_CONFIG": ".config/direnv"},
         settings_files={
@@ -393,19 +393,24 @@ TOOLS: Mapping[str, Tool] = {
         },
         sensitive_globs={"shell": ("**/.envrc",)},
     ),
-    "autoenv": Tool(sensitive_globs={"shell": ("**/.autoenv", "**/.autoenv.zsh", "**/.env.fish")}),
-    "nix": Tool(
+    "autoenv": HostTool(
+        sensitive_globs={"shell": ("**/.autoenv", "**/.autoenv.zsh", "**/.env.fish")},
+    ),
+    "nix": HostTool(
         installations=(".nix-profile",),
         settings_files={"lines": (".config/nix/nix.conf",)},
     ),
-    "homebrew": Tool(installations=(".linuxbrew", "homebrew"), path_variables=("HOMEBREW_PREFIX",)),
-    "bash": Tool(
+    "homebrew": HostTool(
+        installations=(".linuxbrew", "homebrew"),
+        path_variables=("HOMEBREW_PREFIX",),
+    ),
+    "bash": HostTool(
         settings_files={"shell": (".profile", ".bash_profile", ".bashrc")},
         file_variables={"shell": ("BASH_ENV",)},
     ),
-    "netrc": Tool(
+    "netrc": HostTool(
         settings_files={"credentials": (".netrc",)},
         file_variables={"credentials": ("NETRC",)},
     ),
-    "private registries": Tool(registry_variables=("ARTIFACTORY_", "NEXUS_", "CODEARTIFACT_")),
+    "private registries": HostTool(registry_variables=("ARTIFACTORY_", "NEXUS_", "CODEARTIFACT_")),
 }  # fmt: skip

@@ -47,7 +47,7 @@ class GiteaDriver(HttpDriver):
         ),
         build_api_url=lambda url: f"{url}/api/v1",
         page_size_parameter="limit",
-        token_requirements=(
+        token_requirements=(  # noqa: S106 - not a secret
             "the scopes `write:issue`, `write:repository` and `read:user` (in an organization, "
             "also `read:organization`)"
         ),

@@ -82,7 +82,7 @@ class GitHubDriver(HttpDriver):
         build_api_url=_build_api_url,
         write_interval_ms=1000,  # as GitHub asks
         hourly_writes_max=450,  # GitHub allows an account 500, and its owner needs some of them
-        token_requirements=(
+        token_requirements=(  # noqa: S106 - not a secret
             "the `repo` scope, or write access to contents, issues, pull requests and commit "
             "statuses and read access to checks and actions"
         ),
