@@ -66,7 +66,7 @@ class Plan(Struct, frozen=True, kw_only=True):
     """What waits for a person, one line each."""
 
 
-Stage = Callable[[Round], Plan]
+StagePlanner = Callable[[Round], Plan]
 """Observes without writing anything, and then plans."""
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.forge.actions import Action, Plan, RoundFailure, Stage, is_fatal
+from waggle.forge.actions import Action, Plan, RoundFailure, StagePlanner, is_fatal
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.lease import ForgeLease, LeaseLostError
@@ -28,7 +28,7 @@ from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.utils.model import Model
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
-STAGES: tuple[Stage, ...] = (plan_repository_change, plan_issues, plan_pull_requests)
+STAGES: tuple[StagePlanner, ...] = (plan_repository_change, plan_issues, plan_pull_requests)
 PASSES_MAX = 6
 """How often a stage is planned and applied in one round. What remains is left for the next."""
 SYNC_TIMEOUT_S = 120.0
@@ -115,7 +115,7 @@ class _RoundRunner:
     def __init__(self, round_: Round, on_done: Callable[[ReportedAction], None]) -> None:
         self._round = round_
         self._on_done = on_done
-        self._plans: dict[Stage, Plan] = {}
+        self._plans: dict[StagePlanner, Plan] = {}
         """The latest plan of each stage."""
         self._done: list[Action] = []
         self._failed: list[tuple[Action | None, RoundFailure]] = []
@@ -161,7 +161,7 @@ class _RoundRunner:
         plans = [self._plan_stage(stage) for stage in STAGES]
         return any(plan.actions for plan in plans)
 
-    def _plan_stage(self, stage: Stage) -> Plan:
+    def _plan_stage(self, stage: StagePlanner) -> Plan:
         try:
             plan = stage(self._round)
         except WaggleError as error:

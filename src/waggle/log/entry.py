@@ -35,7 +35,7 @@ Oid = Annotated[str, Meta(pattern=r"^[0-9a-f]{40}\Z")]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARS_MAX)]
 Percent = Annotated[int, Meta(ge=0, le=100)]
 Count = Annotated[int, Meta(ge=0, le=2**53)]
-Lease = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
+LeaseSeconds = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
 """The number of seconds after which a membership expires unless it is renewed."""
 ExitStatus = Annotated[int, Meta(ge=-1024, le=2**32)]
 """A process's exit status. It is negative for a signal, and has 32 bits on Windows."""

@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Id, Lease, Name, encode_canonical
+from waggle.log.entry import Id, LeaseSeconds, Name, encode_canonical
 from waggle.log.signed_lines import (
     PublicKey,
-    Replica,
+    ReplicaId,
     Signature,
     build_signature_prefix,
     verify_replica_signature,
@@ -44,7 +44,7 @@ FILE_BYTES_MAX = RECORD_BYTES_MAX + 1024
 """The maximum size of a record file: the body, plus a line with the key and signature."""
 _SIGNATURE_DOMAIN = b"waggle/1 beats\0"
 
-Space = Annotated[str, Meta(min_length=1, max_length=SPACE_CHARS_MAX)]
+SpaceName = Annotated[str, Meta(min_length=1, max_length=SPACE_CHARS_MAX)]
 Counter = Annotated[int, Meta(ge=1, le=COUNTER_MAX)]
 Millis = Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
 """Milliseconds since 1970, according to the writer's wall clock."""
@@ -63,7 +63,7 @@ class Heartbeat(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     at: Millis
     since: Millis
     """The time since which the agent's lease has been renewed without a gap."""
-    lease: Lease
+    lease: LeaseSeconds
     note: Note = ""
     doing: Id | None = None
     """The task that the agent is working on."""
@@ -86,8 +86,8 @@ class SignedHeartbeats(Struct, frozen=True, kw_only=True, array_like=True):
     The field order is part of the wire format. Later versions may add fields at the end.
     """
 
-    space: Space
-    replica: Replica
+    space: SpaceName
+    replica: ReplicaId
     body: Annotated[bytes, Meta(max_length=RECORD_BYTES_MAX)]
     """A `HeartbeatRecord` as canonical JSON."""
     key: PublicKey

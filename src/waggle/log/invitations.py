@@ -28,7 +28,7 @@ KEPT_LOGS_MAX = 1000
 _CERTIFICATE_NAMESPACE = "waggle-enroll"
 
 PoolName = Annotated[str, Meta(pattern=f"^{POOL_PATTERN}\\Z")]
-Replica = Annotated[str, Meta(pattern=f"^[0-9a-f]{{{REPLICA_CHARS}}}\\Z")]
+ReplicaId = Annotated[str, Meta(pattern=f"^[0-9a-f]{{{REPLICA_CHARS}}}\\Z")]
 Millis = Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
 
 
@@ -41,7 +41,7 @@ class Invite(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     public_key: SignatureText
     expires: Millis
     """The last time at which a worker can join, in milliseconds since 1970."""
-    replica: Replica
+    replica: ReplicaId
     """The inviting device. The invitation is valid only in its log."""
     made: Millis
 
@@ -61,7 +61,7 @@ class Revoke(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     SEAL: ClassVar[str] = "waggle-pool"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
     pool: PoolName
-    kept: Annotated[tuple[tuple[Replica, Count], ...], Meta(max_length=KEPT_LOGS_MAX)]
+    kept: Annotated[tuple[tuple[ReplicaId, Count], ...], Meta(max_length=KEPT_LOGS_MAX)]
     """Workers with their last accepted seq. Nothing is accepted from one that is listed nowhere."""
     reason: Annotated[str, Meta(max_length=1024)]
     made: Millis

@@ -30,7 +30,7 @@ SEQ_MAX = 10**15 - 1
 """The largest seq that a segment's commit message can state."""
 _SIGNATURE_DOMAIN = b"waggle/1 signed head\0"
 
-Replica = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
+ReplicaId = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
 Seq = Annotated[int, Meta(ge=1, le=SEQ_MAX)]
 PublicKey = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Signature = Annotated[bytes, Meta(min_length=64, max_length=64)]
@@ -44,7 +44,7 @@ class SignedHead(Struct, frozen=True, kw_only=True, array_like=True):
     """
 
     space: str
-    replica: Replica
+    replica: ReplicaId
     seq: Seq
     hash: Id
     key: PublicKey

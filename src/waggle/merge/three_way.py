@@ -38,14 +38,14 @@ class MergeConflict(Struct, frozen=True):
     paths: tuple[str, ...]
 
 
-MergeResult = tuple[PathChange, ...] | MergeConflict
+ChangesOrConflict = tuple[PathChange, ...] | MergeConflict
 Resolver = Callable[[bytes, bytes, bytes], bytes | None]
 """Takes our lines, the base's and theirs in one conflict; returns what replaces them, or None."""
 
 
 def merge_trees(
     scratch: ScratchRepository, ours: str, stored_blobs: Collection[str], resolve: Resolver
-) -> MergeResult:
+) -> ChangesOrConflict:
     """Run the merge prepared in `scratch`, and return how it changes the tree `ours`.
 
     The changes carry the content of every file whose blob is not among `stored_blobs`.

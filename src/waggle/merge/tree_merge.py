@@ -28,8 +28,8 @@ from waggle.git.trees import TreeBuilder
 from waggle.log.segment import encode_commit
 from waggle.merge.three_way import (
     MERGED_BYTES_MAX,
+    ChangesOrConflict,
     MergeConflict,
-    MergeResult,
     PathChange,
     Resolver,
     keep_both_insertions,
@@ -73,7 +73,7 @@ class MergeCache:
         self._diffs: dict[ObjectPair, TreeDiff | None] = {}
         self._complete: set[ObjectPair] = set()
         """The differences whose new blobs are known to exist."""
-        self._merges: dict[bytes, MergeResult] = {}
+        self._merges: dict[bytes, ChangesOrConflict] = {}
         self._cached_bytes = 0
         self._passes_fsck = lru_cache(CACHED_CHECKS_MAX)(passes_fsck)
         self._last_chain: tuple[str, Sequence[NewCommit], Sequence[WrittenCommit]] = ("", (), ())
@@ -165,7 +165,9 @@ class MergeCache:
             self.objects, path, file.mode, file.blob, change.data
         )
 
-    def get_or_compute_merge(self, key: bytes, merge: Callable[[], MergeResult]) -> MergeResult:
+    def get_or_compute_merge(
+        self, key: bytes, merge: Callable[[], ChangesOrConflict]
+    ) -> ChangesOrConflict:
         """Return the result cached under `key`, calling `merge` if there is none."""
         result = self._merges.pop(key, None)
         if result is None:
@@ -177,7 +179,7 @@ class MergeCache:
         return result
 
 
-def _estimate_size(result: MergeResult) -> int:
+def _estimate_size(result: ChangesOrConflict) -> int:
     if isinstance(result, MergeConflict):
         return _PATH_OVERHEAD_BYTES * len(result.paths)
     return _PATH_OVERHEAD_BYTES + sum(
@@ -206,7 +208,7 @@ class MemoryTree:
         other._history = self._history
         return other
 
-    def merge(self, before: str, after: str) -> MergeResult:
+    def merge(self, before: str, after: str) -> ChangesOrConflict:
         """Merge the change from commit `before` to commit `after`, and return what changed here.
 
         The result is empty if the tree has the whole change already. On a conflict the tree stays
@@ -214,18 +216,18 @@ class MemoryTree:
         """
         return self._merge_change(before, after, keep_both_insertions)
 
-    def merge_strictly(self, before: str, after: str) -> MergeResult:
+    def merge_strictly(self, before: str, after: str) -> ChangesOrConflict:
         """Merge like `merge`, but report two insertions at one place as a conflict, as git does."""
         return self._merge_change(before, after, _resolve_nothing)
 
-    def revert(self, before: str, after: str) -> MergeResult:
+    def revert(self, before: str, after: str) -> ChangesOrConflict:
         """Undo the change from `before` to `after`; the result and the errors are as for `merge`.
 
         Unlike `git revert`, this can remove an insertion that `merge` put next to another one.
         """
         return self._merge_change(after, before, remove_insertion)
 
-    def _merge_change(self, before: str, after: str, resolve: Resolver) -> MergeResult:
+    def _merge_change(self, before: str, after: str, resolve: Resolver) -> ChangesOrConflict:
         change = self.cache.get_diff(before, after)
         if change is None:
             return _WHOLE_CHANGE
@@ -245,7 +247,7 @@ class MemoryTree:
 
     def _compute_merge(
         self, before: str, after: str, change: TreeDiff, resolve: Resolver
-    ) -> MergeResult:
+    ) -> ChangesOrConflict:
         self.cache.require_blobs((before, after))
         incoming = [PathChange(path=path, file=new) for path, (_, new) in change.files.items()]
         if invalid := self._find_invalid_file_conflict(incoming):
@@ -326,7 +328,7 @@ class MemoryTree:
 
     def _merge_with_git(
         self, before: str, after: str, change: TreeDiff, resolve: Resolver
-    ) -> MergeResult:
+    ) -> ChangesOrConflict:
         """Let git merge a change, and check that the resulting tree is valid."""
         since = self.cache.get_diff(self.commit, before)
         if since is None:

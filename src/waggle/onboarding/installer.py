@@ -240,7 +240,7 @@ PRESETS = {
 """The presets, by the names that `waggle init --agent` accepts."""
 
 
-Action = Literal["made", "changed", "unchanged", "taken out", "removed"]
+FileAction = Literal["made", "changed", "unchanged", "taken out", "removed"]
 """What happened to a file.
 
 It was created, waggle's block was added or updated, nothing changed, the block was removed, or the
@@ -253,7 +253,7 @@ class Change(Model, frozen=True, kw_only=True):
 
     path: str
     """The path relative to the working tree."""
-    action: Action
+    action: FileAction
     note: str | None = None
 
 
@@ -267,7 +267,7 @@ class _EditedFile(Struct):
 
     def describe_change(self, *, remove: bool) -> Change:
         """Return the change that is planned for this file."""
-        action: Action = "taken out" if remove else "changed"
+        action: FileAction = "taken out" if remove else "changed"
         if self.before == self.after:
             action = "unchanged"
         elif self.before is None:

@@ -19,7 +19,7 @@ HELD_FOR_MAX = 64
 MESSAGE_CHARS_MAX = 4096
 Text = Annotated[str, Meta(max_length=16 * 1024)]
 ShortText = Annotated[str, Meta(max_length=1024)]
-Digest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
+ContentDigest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
 
 
 class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -33,7 +33,7 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     base: Oid | None = None
     files: tuple[ShortText, ...] = ()
     text: Text | None = None
-    result: Digest
+    result: ContentDigest
     """A digest of the content: the tree of a commit, or a hash of the files or text."""
     size: Count = 0
     """The size of the new content in bytes: the added lines, the files or the text."""

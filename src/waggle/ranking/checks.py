@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id
-from waggle.ranking.candidates import Digest, ShortText
+from waggle.ranking.candidates import ContentDigest, ShortText
 from waggle.store.identity import RACE_AGENT_NAME
 from waggle.utils.clock import TAIL_BYTES_MAX
 from waggle.view.view import (
@@ -46,7 +46,7 @@ class Check(Body, frozen=True, kw_only=True, omit_defaults=True):
     environment: ShortText
     exit: ExitStatus
     duration_ms: Count = 0
-    digest: Digest | None = None
+    digest: ContentDigest | None = None
     """A digest of the complete output."""
     tail: Annotated[str, Meta(max_length=TAIL_BYTES_MAX)] = ""
     exam: bool = False

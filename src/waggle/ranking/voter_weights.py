@@ -81,7 +81,7 @@ ESTABLISHED_RECORD_MIN = 3
 """An unverified name gets its own voter group after this many judged candidates."""
 _EIGHTHS = 8
 
-Matrix = Sequence[Sequence[int]]
+VoteMatrix = Sequence[Sequence[int]]
 
 
 class VoterHistory(Struct, frozen=True, kw_only=True):
@@ -112,7 +112,7 @@ class Weights(Struct, frozen=True):
 
     approvals: Sequence[int]
     rejections: Sequence[int]
-    correlation: Matrix
+    correlation: VoteMatrix
     """The pairwise correlation between voter groups."""
 
     def weigh_approvals(self, support: Sequence[tuple[int, int]]) -> int:
@@ -253,7 +253,7 @@ class _PairCounts:
         common = sum(map(sum, self.shared_tasks))
         self.mean_agreement = (sum(map(sum, self.identical)) + 1) * ONE // (common + 2)
 
-    def compute_agreement(self, correlation: Matrix) -> list[int]:
+    def compute_agreement(self, correlation: VoteMatrix) -> list[int]:
         """Return each group's rate of agreement with the others, discounting correlated groups."""
         rates = []
         for number, length in enumerate(self.lengths):
@@ -271,7 +271,7 @@ class _PairCounts:
         return rates
 
 
-def _count_pairwise_overlap(sets: Sequence[set[Any]]) -> Matrix:
+def _count_pairwise_overlap(sets: Sequence[set[Any]]) -> VoteMatrix:
     """Return the size of each pairwise intersection, with zeros on the diagonal."""
     overlap = [[0] * len(sets) for _ in sets]
     for (row, first), (column, second) in combinations(enumerate(sets), 2):
@@ -312,7 +312,7 @@ def _estimate_correlation(
 
 
 def _discount_correlated_voters(
-    voters: Iterable[int], weights: Sequence[int], correlation: Matrix
+    voters: Iterable[int], weights: Sequence[int], correlation: VoteMatrix
 ) -> list[tuple[int, int]]:
     """Return each group's contribution: the first in full, the rest less their correlation.
 
@@ -342,7 +342,7 @@ _CandidateSupport = tuple[bool, list[tuple[int, int]]]
 
 def _fit_weights(
     initial: Sequence[int],
-    correlation: Matrix,
+    correlation: VoteMatrix,
     tasks: Iterable[tuple[list[str | None], frozenset[str]]],
 ) -> Sequence[int]:
     """Adjust the weights to increase the likelihood of the correct candidates."""

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Callable, Iterator
 
 from waggle.errors import WaggleError
-from waggle.sandbox.file_trees import Listing, list_tree
+from waggle.sandbox.file_trees import StatsByPath, list_tree
 
 _CLONE_NOFOLLOW = 1
 _FICLONE = 0x40049409
@@ -23,7 +23,7 @@ _CHUNK_BYTES = 1024 * 1024
 _OUT_OF_SPACE = (errno.ENOSPC, errno.EDQUOT)
 
 
-def copy_path(source: str, target: str, listing: Listing | None = None) -> None:
+def copy_path(source: str, target: str, listing: StatsByPath | None = None) -> None:
     """Copy a file or directory with its modes, timestamps and symlinks. Raise `environment`.
 
     `listing` is that of `source`, if the caller has it. `target` may be an empty directory.
@@ -48,7 +48,7 @@ def translate_copy_errors(source: str, target: str) -> Iterator[None]:
         ) from error
 
 
-def copy_entries(source: str, target: str, listing: Listing) -> None:
+def copy_entries(source: str, target: str, listing: StatsByPath) -> None:
     """Copy the entries in `listing`, of which only directories may exist below `target`."""
     copier, directories = FileCopier(), []
     for entry, status in listing.items():

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 
 from waggle.errors import WaggleError
 
-Listing = dict[str, os.stat_result]
+StatsByPath = dict[str, os.stat_result]
 """The entries of a tree, parents first, by what follows the root's path: "", "/a" or "/a/b"."""
 UNAVAILABLE = (FileNotFoundError, PermissionError)
 """The errors of a file that is gone or that the user cannot read."""
@@ -35,9 +35,9 @@ def translate_read_errors(root: str) -> Iterator[None]:
         ) from error
 
 
-def list_tree(root: str) -> Listing:
+def list_tree(root: str) -> StatsByPath:
     """Return the status of `root` and of everything below it, without following symlinks."""
-    listing: Listing = {}
+    listing: StatsByPath = {}
     with translate_read_errors(root):
         with contextlib.suppress(*UNAVAILABLE):  # see the module's docstring
             listing[""] = os.lstat(root)

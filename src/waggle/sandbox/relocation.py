@@ -8,7 +8,7 @@ import stat
 import threading
 from collections.abc import Iterable, Mapping
 
-from waggle.sandbox.file_trees import Listing, contains_any, get_version, translate_read_errors
+from waggle.sandbox.file_trees import StatsByPath, contains_any, get_version, translate_read_errors
 from waggle.utils.debug import log_debug
 from waggle.utils.files import translate_write_errors
 
@@ -33,7 +33,7 @@ class MentionScanner:
         self._findings: dict[tuple[str, tuple[bytes, ...]], _Findings] = {}
         self._lock = threading.Lock()
 
-    def find_mentions(self, root: str, listing: Listing, paths: Iterable[str]) -> list[str]:
+    def find_mentions(self, root: str, listing: StatsByPath, paths: Iterable[str]) -> list[str]:
         """Return the entries in the `listing` of `root` that contain any of `paths`."""
         needles = tuple(sorted(set(map(os.fsencode, paths))))
         if not needles:

@@ -15,7 +15,7 @@ from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import mounts, outside_installs, relocation
 from waggle.sandbox.cloning import copy_path
-from waggle.sandbox.file_trees import Listing, list_tree
+from waggle.sandbox.file_trees import StatsByPath, list_tree
 from waggle.sandbox.host_tools import is_within
 from waggle.sandbox.relocation import MentionScanner, PathMap
 from waggle.sandbox.scratch_dir import ScratchDir
@@ -179,7 +179,7 @@ class RunCopier:
                 relocation.redirect_symlink(source + entry, target + entry, path_map)
 
     def _copy_and_scan(
-        self, tree: Worktree, source: str, target: str, listing: Listing, path_map: PathMap
+        self, tree: Worktree, source: str, target: str, listing: StatsByPath, path_map: PathMap
     ) -> list[str]:
         """Copy `source`, and return its entries that mention a path in `path_map`."""
         _announce_copy(tree, target)

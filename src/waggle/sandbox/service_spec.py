@@ -14,7 +14,7 @@ from waggle import errors
 SERVICES_MAX = 16
 USUAL_PORTS = {"postgres": 5432, "redis": 6379}
 Port = Annotated[int, Meta(ge=1024, le=65535)]
-Command = Annotated[str, Meta(min_length=1, pattern=r"^[^\0]*\Z")]
+CommandText = Annotated[str, Meta(min_length=1, pattern=r"^[^\0]*\Z")]
 SqlName = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z")]
 Timeout = Annotated[float, Meta(gt=0, le=3600)]
 Stage: TypeAlias = Literal["start", "init", "run"]
@@ -27,15 +27,15 @@ class Service(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One service: a preset (`kind`), a command in the sandbox (`run`) or one outside (`start`)."""
 
     kind: Literal["postgres", "redis"] | None = None
-    run: Command | None = None
-    start: Command | None = None
-    stop: Command | None = None
-    files: tuple[Command, ...] = ()
+    run: CommandText | None = None
+    start: CommandText | None = None
+    stop: CommandText | None = None
+    files: tuple[CommandText, ...] = ()
     """The only files in the working directory of `start` and `stop`."""
     port: Port | None = None
-    ready: Command | None = None
+    ready: CommandText | None = None
     timeout: Timeout = 60
-    init: Command | None = None
+    init: CommandText | None = None
     init_for_tests: bool = True
     env: dict[str, str] = {}
     user: SqlName | None = None
@@ -54,7 +54,7 @@ class Service(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 class TrySettings(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """How `waggle try` starts the application."""
 
-    run: Command
+    run: CommandText
     port: Port
     timeout: Timeout = 120
 

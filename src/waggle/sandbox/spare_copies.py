@@ -16,7 +16,7 @@ import psutil
 from msgspec import Struct
 
 from waggle.sandbox import cloning
-from waggle.sandbox.file_trees import Listing, get_version, list_tree
+from waggle.sandbox.file_trees import StatsByPath, get_version, list_tree
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.utils.debug import log_debug
 from waggle.worktree.run_dirs import remove_run_dir
@@ -46,10 +46,10 @@ class SpareCopies:
         self._spares: list[tuple[_Copy, str]] = []
         self._lock = threading.Lock()
 
-    def copy_path(self, source: str, target: str, listing: Listing) -> None:
+    def copy_path(self, source: str, target: str, listing: StatsByPath) -> None:
         """Copy `source` to `target`, such that `reclaim_copies` can pass the copy on."""
         with cloning.translate_copy_errors(source, target):
-            intact: Listing = {}
+            intact: StatsByPath = {}
             if spare := self._take_spare(source, target):
                 intact = _restore_copy(spare, target, listing)
             else:
@@ -90,9 +90,9 @@ class SpareCopies:
         return copy
 
 
-def _restore_copy(copy: _Copy, target: str, listing: Listing) -> Listing:
+def _restore_copy(copy: _Copy, target: str, listing: StatsByPath) -> StatsByPath:
     """Make `copy`, now at `target`, equal to the source in `listing`. Return its intact files."""
-    intact: Listing = {}
+    intact: StatsByPath = {}
     kept_dirs: set[str] = set()
     for entry, status in list_tree(target).items():
         if entry and entry.rpartition("/")[0] not in kept_dirs:
@@ -118,7 +118,7 @@ def _is_open_directory(status: os.stat_result) -> bool:
     return stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_IRWXU == stat.S_IRWXU
 
 
-def _record_copy(source: str, target: str, listing: Listing, intact: Listing) -> _Copy:
+def _record_copy(source: str, target: str, listing: StatsByPath, intact: StatsByPath) -> _Copy:
     """Return the record of a finished copy. `intact` has the status of some of its files."""
     now_ns = _read_file_system_time_ns(os.path.dirname(target))
     versions = {}

@@ -12,14 +12,14 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Lease, Oid
+from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, LeaseSeconds, Oid
 from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
 LANDED_MAX = 256
 """The number of candidates that one entry can name."""
-Digest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
+TestsDigest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
 TestName = Annotated[str, Meta(max_length=1024)]
 TestNames = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
 
@@ -29,8 +29,8 @@ class TreeClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "tree.claim"
     tree: Oid
-    tests: Digest
-    lease_s: Lease
+    tests: TestsDigest
+    lease_s: LeaseSeconds
 
 
 class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -39,7 +39,7 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "tree.check"
     TEXTS: ClassVar[tuple[str, ...]] = ("failing", "flaky", "output")
     tree: Oid
-    tests: Digest
+    tests: TestsDigest
     """A digest of the shared test commands. Results of other commands do not apply."""
     exit: ExitStatus
     """0 for a pass, which includes failing only the tests that the target branch fails too."""

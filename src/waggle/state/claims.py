@@ -28,7 +28,7 @@ EXPIRED_SHOWN_MS = 24 * 3600 * 1000
 """How long an agent still sees its own claim after it has expired."""
 CLAIMS_MAX = 100
 """How many claims on one task are shown."""
-Lease = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
+ClaimLeaseSeconds = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
 """The duration of a claim, in seconds from its entry's timestamp."""
 
 
@@ -38,7 +38,7 @@ class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "task.claim"
     REFS: ClassVar[tuple[str, ...]] = ("task", "over")
     task: Id
-    lease_s: Lease
+    lease_s: ClaimLeaseSeconds
     over: SupersededIds = ()
     """The claims on the task that this one explicitly takes over, usually expired ones."""
 
@@ -49,7 +49,7 @@ class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "task.renew"
     REFS: ClassVar[tuple[str, ...]] = ("claim",)
     claim: Id
-    lease_s: Lease
+    lease_s: ClaimLeaseSeconds
 
 
 class TaskRelease(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -30,8 +30,8 @@ SUPERSEDES_MAX = 256
 _TERM_PATTERN = r"^(?!\s)[^\x00-\x1f\x7f-\x9f\u2028\u2029]+(?<!\s)\Z"
 Term = Annotated[str, Meta(min_length=1, max_length=TERM_CHARS_MAX, pattern=_TERM_PATTERN)]
 """One line, without control characters or surrounding whitespace."""
-Value = Annotated[str, Meta(max_length=VALUE_CHARS_MAX)]
-Source = Annotated[str, Meta(max_length=SOURCE_CHARS_MAX)]
+FactValue = Annotated[str, Meta(max_length=VALUE_CHARS_MAX)]
+FactSource = Annotated[str, Meta(max_length=SOURCE_CHARS_MAX)]
 
 
 class FactAssert(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -42,8 +42,8 @@ class FactAssert(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("supersedes",)
     entity: Term
     attribute: Term
-    value: Value
-    source: Source | None = None
+    value: FactValue
+    source: FactSource | None = None
     """Where the value comes from: a URL, a path at a commit, or free text."""
     supersedes: Annotated[tuple[Id, ...], Meta(max_length=SUPERSEDES_MAX)] = ()
     """The facts of this register that the author saw. Ids from other registers are ignored."""
@@ -57,7 +57,7 @@ class FactRetract(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("supersedes",)
     entity: Term
     attribute: Term
-    source: Source | None = None
+    source: FactSource | None = None
     supersedes: Annotated[tuple[Id, ...], Meta(max_length=SUPERSEDES_MAX)] = ()
 
 

@@ -15,7 +15,7 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Entry, Lease
+from waggle.log.entry import Body, Entry, LeaseSeconds
 from waggle.utils.clock import LEASE_S
 from waggle.view.view import Tables, build_upsert_sql
 
@@ -31,7 +31,7 @@ class Join(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "agent.join"
     roles: Annotated[tuple[Role, ...], Meta(max_length=ROLES_MAX)] = ()
-    lease: Lease = LEASE_S
+    lease: LeaseSeconds = LEASE_S
     """In seconds."""
 
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from waggle.log.entry import Agent, Body, Count, Entry
-from waggle.log.invitations import Replica
+from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement
 from waggle.view import pools
 from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
@@ -32,7 +32,7 @@ class DeviceRetire(SignedStatement, frozen=True, kw_only=True, omit_defaults=Tru
 
     KIND: ClassVar[str] = "device.retire"
     SEAL: ClassVar[str] = "waggle-retire"
-    replica: Replica
+    replica: ReplicaId
     last: Count
     """The last seq of its log that the operator knew."""
 

@@ -23,7 +23,7 @@ from waggle.sync.wire import (
     RESPONSE_BYTES_MAX,
     TOPIC_PRESENCE,
     TOPIC_REQUEST,
-    Key,
+    MessageKey,
     compute_space_key,
 )
 from waggle.sync.zenoh import (
@@ -143,7 +143,7 @@ RETRY_DELAYS_S = (0.5, 1.0, 2.0, 4.0)
 """The delays between attempts to reach the router, in seconds. The last one repeats."""
 PORT_TRIES = 5
 
-Topic = Literal["said", "frame", "hello", "beat"]
+MessageTopic = Literal["said", "frame", "hello", "beat"]
 
 
 class PeerEvent(Struct, frozen=True):
@@ -234,7 +234,7 @@ class Peer:
         for session in sessions:
             session.join_space(key, self.replica)
 
-    def publish(self, space: str, topic: Topic, data: bytes) -> bool:
+    def publish(self, space: str, topic: MessageTopic, data: bytes) -> bool:
         """Publish a message to all daemons that keep up. Return whether a session took it.
 
         This never waits for slow receivers (see `ZenohSession.publish`). Raises `limit` if the
@@ -246,7 +246,7 @@ class Peer:
                 f"the message has {len(data)} bytes; the limit is {MESSAGE_BYTES_MAX}",
                 "Sync it through git instead.",
             )
-        key = Key(self._keys[space], self.replica, topic)
+        key = MessageKey(self._keys[space], self.replica, topic)
         accepted = [session.publish(key, data) for session in tuple(self._sessions)]
         return any(accepted)
 
@@ -264,7 +264,7 @@ class Peer:
         This blocks for up to `timeout_s` on each of the two sessions, so do not call it on an event
         loop.
         """
-        key = Key(self._keys[space], node, TOPIC_REQUEST)
+        key = MessageKey(self._keys[space], node, TOPIC_REQUEST)
         for session in tuple(self._sessions):
             if messages := session.send_request(
                 key, data, timeout_s=timeout_s, bytes_max=bytes_max
@@ -374,7 +374,7 @@ class Peer:
             joined |= missing
         session.close()
 
-    def on_message(self, session: ZenohSession, key: Key, data: bytes) -> None:  # noqa: ARG002
+    def on_message(self, session: ZenohSession, key: MessageKey, data: bytes) -> None:  # noqa: ARG002
         """Queue a message for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None:
@@ -382,7 +382,7 @@ class Peer:
         else:
             self._events.put(key.replica, PeerEvent(space, key.replica, key.topic, data), len(data))
 
-    def on_query(self, key: Key, request: IncomingQuery) -> None:
+    def on_query(self, key: MessageKey, request: IncomingQuery) -> None:
         """Queue a request for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None:
@@ -391,7 +391,9 @@ class Peer:
         else:
             self._queries.put(key.replica, SpaceQuery(space, request), len(request.data))
 
-    def on_presence_change(self, session: ZenohSession, key: Key, *, is_present: bool) -> None:
+    def on_presence_change(
+        self, session: ZenohSession, key: MessageKey, *, is_present: bool
+    ) -> None:
         """Record that a daemon connected or disconnected. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None or key.replica == self.replica:

@@ -18,7 +18,7 @@ from waggle.git.remote import Remote
 from waggle.sync import replication_status, wire
 from waggle.sync.git_sync import Report
 from waggle.sync.gossip import AddressedRequest, Gossip
-from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, Topic
+from waggle.sync.peer import MessageTopic, Peer, PeerEvent, SpaceQuery
 from waggle.sync.replication_status import Acknowledgement
 from waggle.sync.wire import TOPIC_HELLO, TOPIC_LINES, TOPIC_PRESENCE, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings
@@ -227,7 +227,7 @@ class SpaceSession:
     def _emit_event(self, kind: DaemonEventKind, text: str) -> None:
         self._report(DaemonEvent(kind=kind, text=text, space=self.space.name))
 
-    def publish(self, topic: Topic, messages: Iterable[bytes]) -> int:
+    def publish(self, topic: MessageTopic, messages: Iterable[bytes]) -> int:
         """Publish messages to all connected daemons and return how many there were."""
         count = 0
         for message in messages:

@@ -16,8 +16,8 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.errors import WaggleError
-from waggle.log.heartbeat import SignedHeartbeats, Space
-from waggle.log.signed_lines import SEQ_MAX, Replica, Seq, SignedLines, check_message_limits
+from waggle.log.heartbeat import SignedHeartbeats, SpaceName
+from waggle.log.signed_lines import SEQ_MAX, ReplicaId, Seq, SignedLines, check_message_limits
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.utils.ids import is_hex, is_replica_id, validate_space_name
 
@@ -36,7 +36,7 @@ TOPIC_PRESENCE = "here"
 PROJECT_CHARS = range(16, 65)
 
 
-class Key(Struct, frozen=True):
+class MessageKey(Struct, frozen=True):
     """The key under which a message is sent: `waggle/1/<space key>/<replica>/<topic>`.
 
     The replica is the claimed identity of the daemon that publishes or is being queried.
@@ -74,7 +74,7 @@ def build_wildcard_key(space: str, topic: str) -> str:
     return f"{ROOT}/{space}/*/{topic}"
 
 
-def parse_key(text: str) -> Key | None:
+def parse_key(text: str) -> MessageKey | None:
     """Parse a key from an untrusted sender, and return None if it is malformed.
 
     A publisher can also use an expression with wildcards, which is rejected too.
@@ -86,7 +86,7 @@ def parse_key(text: str) -> Key | None:
     if not (is_hex(space, SPACE_KEY_CHARS) and is_replica_id(replica)):
         return None
     return (
-        Key(space, replica, topic)
+        MessageKey(space, replica, topic)
         if topic in (*PUBLISHED_TOPICS, TOPIC_REQUEST, TOPIC_PRESENCE)
         else None
     )
@@ -104,7 +104,7 @@ HELLO_LOGS_MAX = 4096
 HELLO_ID_CHARS = 16
 """The length of the id prefix that distinguishes two histories. It proves nothing."""
 
-Objects = Annotated[tuple[bytes, ...], Meta(max_length=OBJECTS_MAX)]
+GitObjects = Annotated[tuple[bytes, ...], Meta(max_length=OBJECTS_MAX)]
 
 
 class SegmentMessage(Struct, frozen=True, kw_only=True, array_like=True):
@@ -113,20 +113,20 @@ class SegmentMessage(Struct, frozen=True, kw_only=True, array_like=True):
     The commits of candidates that the segment has as additional parents are not included.
     """
 
-    space: Space
-    replica: Replica
+    space: SpaceName
+    replica: ReplicaId
     """The replica whose log it belongs to."""
     commit: bytes
     """The signed commit object. Like the trees and blobs, it has no git object header."""
-    trees: Objects
-    blobs: Objects
+    trees: GitObjects
+    blobs: GitObjects
 
 
 class LogRequest(Struct, frozen=True, kw_only=True, array_like=True):
     """A request to a daemon for the entries of a log after a sequence number."""
 
-    space: Space
-    replica: Replica
+    space: SpaceName
+    replica: ReplicaId
     """The replica whose log is requested, which may differ from the daemon that is asked."""
     after: Annotated[int, Meta(ge=0, le=SEQ_MAX)]
     limit: Annotated[int, Meta(ge=1, le=SEGMENT_ENTRIES_MAX)]
@@ -136,7 +136,7 @@ class LogRequest(Struct, frozen=True, kw_only=True, array_like=True):
 class LogPosition(Struct, frozen=True, array_like=True):
     """How much of one log a daemon has."""
 
-    replica: Replica
+    replica: ReplicaId
     seq: Seq
     id: Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
     """The first `HELLO_ID_CHARS` digits of the id at `seq`."""
@@ -148,8 +148,8 @@ class Hello(Struct, frozen=True, kw_only=True, array_like=True):
     The list may be partial. It says nothing about logs that it does not name.
     """
 
-    space: Space
-    replica: Replica
+    space: SpaceName
+    replica: ReplicaId
     """The sending daemon's replica."""
     held: Annotated[tuple[LogPosition, ...], Meta(max_length=HELLO_LOGS_MAX)]
 

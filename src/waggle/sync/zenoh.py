@@ -25,7 +25,7 @@ from waggle.sync.wire import (
     TOPIC_PRESENCE,
     TOPIC_REQUEST,
     TOPIC_SEGMENT,
-    Key,
+    MessageKey,
     build_wildcard_key,
     parse_key,
 )
@@ -272,13 +272,15 @@ def _build_install_command() -> str:
 class SessionHandler(Protocol):
     """Receives a session's events. Its methods run on Zenoh's threads and must not block."""
 
-    def on_message(self, session: ZenohSession, key: Key, data: bytes) -> None:
+    def on_message(self, session: ZenohSession, key: MessageKey, data: bytes) -> None:
         """Handle a published message."""
 
-    def on_query(self, key: Key, request: IncomingQuery) -> None:
+    def on_query(self, key: MessageKey, request: IncomingQuery) -> None:
         """Handle a request to this daemon, which must be responded to or dropped."""
 
-    def on_presence_change(self, session: ZenohSession, key: Key, *, is_present: bool) -> None:
+    def on_presence_change(
+        self, session: ZenohSession, key: MessageKey, *, is_present: bool
+    ) -> None:
         """Handle a daemon connecting or disconnecting."""
 
     def on_malformed(self) -> None:
@@ -320,7 +322,7 @@ class ZenohSession:
         self._lock = threading.Lock()
         self._declared: list[Any] = []
         """The entities that must be undeclared, in the order of their declaration."""
-        self._publishers: dict[Key, zenoh.Publisher] = {}
+        self._publishers: dict[MessageKey, zenoh.Publisher] = {}
         """The publisher for each topic in each joined space."""
         _session_pids.add(os.getpid())
         zenoh_config = zenoh.Config()
@@ -341,11 +343,11 @@ class ZenohSession:
         Others learn of these steps in this order on each link, so anyone who sees this daemon can
         also reach it. Raises `environment` if the session has been closed.
         """
-        request_key = Key(space, replica, TOPIC_REQUEST).to_key_expr()
+        request_key = MessageKey(space, replica, TOPIC_REQUEST).to_key_expr()
         liveliness = self._zenoh.liveliness()
         try:
             for topic in PUBLISHED_TOPICS:
-                self._declare_publisher(Key(space, replica, topic))
+                self._declare_publisher(MessageKey(space, replica, topic))
                 self._track_declaration(
                     self._zenoh.declare_subscriber(
                         build_wildcard_key(space, topic),
@@ -361,7 +363,7 @@ class ZenohSession:
                 )
             )
             self._track_declaration(
-                liveliness.declare_token(Key(space, replica, TOPIC_PRESENCE).to_key_expr())
+                liveliness.declare_token(MessageKey(space, replica, TOPIC_PRESENCE).to_key_expr())
             )
             self._track_declaration(
                 liveliness.declare_subscriber(
@@ -377,7 +379,7 @@ class ZenohSession:
                 "Start it again.",
             ) from error
 
-    def publish(self, key: Key, data: bytes) -> bool:
+    def publish(self, key: MessageKey, data: bytes) -> bool:
         """Publish a message in its space. Return False if this session has not joined it.
 
         This waits once for each congested link, for at most 1 ms (20 ms for messages over 64 KiB).
@@ -393,7 +395,7 @@ class ZenohSession:
         return True
 
     def send_request(
-        self, key: Key, data: bytes, *, timeout_s: float, bytes_max: int
+        self, key: MessageKey, data: bytes, *, timeout_s: float, bytes_max: int
     ) -> list[bytes]:
         """Send a request and return the response messages, up to `bytes_max` bytes.
 
@@ -453,7 +455,7 @@ class ZenohSession:
         with self._lock:
             self._declared.append(entity)
 
-    def _declare_publisher(self, key: Key) -> None:
+    def _declare_publisher(self, key: MessageKey) -> None:
         publisher = self._zenoh.declare_publisher(
             key.to_key_expr(),
             congestion_control=zenoh.CongestionControl.DROP,

@@ -13,7 +13,7 @@ from functools import partial
 from itertools import accumulate
 from unicodedata import normalize
 
-Fold = Callable[[str], str]
+NameFolder = Callable[[str], str]
 """Maps all spellings that a disk treats as one name to the same string."""
 
 
@@ -33,7 +33,7 @@ def ignores_case(directory: str) -> bool:
     return variant is not None and os.path.lexists(os.path.join(directory, variant))
 
 
-def detect_fold(directory: str) -> Fold | None:
+def detect_fold(directory: str) -> NameFolder | None:
     """Return how the disk compares names in `directory`, or None if it compares them exactly."""
     if ignores_case(directory):
         return fold_path
@@ -46,7 +46,7 @@ def list_prefixes(path: str) -> list[str]:
     return list(accumulate(path.split("/"), "{}/{}".format))
 
 
-def group_spellings(paths: Iterable[str], fold: Fold) -> dict[str, set[str]]:
+def group_spellings(paths: Iterable[str], fold: NameFolder) -> dict[str, set[str]]:
     """Return the spellings of `paths` and of their parent directories, by folded path."""
     groups: dict[str, set[str]] = {}
     for prefix in {prefix for path in paths for prefix in list_prefixes(path)}:

@@ -18,7 +18,7 @@ from msgspec import Meta, Struct
 from waggle.log import chain
 from waggle.log.chain import Head, Link
 from waggle.log.entry import Count, Id, build_decoders
-from waggle.log.invitations import Replica
+from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.utils.clock import MILLIS_MAX, is_in_future
 from waggle.view import pools
@@ -123,7 +123,7 @@ class TrustDecision(SignedStatement, frozen=True, kw_only=True, omit_defaults=Tr
 
     SEAL: ClassVar[str] = "waggle-decree"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
-    replica: Replica
+    replica: ReplicaId
     reason: ShortText = ""
     made: Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
 

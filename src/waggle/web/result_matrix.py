@@ -63,7 +63,7 @@ class Column(Struct, frozen=True, kw_only=True):
         return min(self.pass_count, len(self.states) - self.pass_count)
 
 
-class Label(Struct, frozen=True):
+class ColumnLabel(Struct, frozen=True):
     """A label above a range of columns."""
 
     x: int
@@ -75,8 +75,8 @@ class Matrix(Struct, frozen=True, kw_only=True):
     """The columns and labels with their positions."""
 
     columns: Sequence[Column]
-    files: Sequence[Label]
-    parts: Sequence[Label]
+    files: Sequence[ColumnLabel]
+    parts: Sequence[ColumnLabel]
     """The section labels for visible and hidden tests."""
     step: int
     width: int
@@ -167,7 +167,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
         shown = [column for column in all_columns if id(column) in kept]
     step = max(STEP_MIN, min(STEP_MAX, WIDTH // max(len(shown), 1)))
     placed: list[Column] = []
-    files, parts = list[Label](), list[Label]()
+    files, parts = list[ColumnLabel](), list[ColumnLabel]()
     x = 0
     visible_title = "visible tests" if any(item.is_hidden for item in shown) else "tests by file"
     for is_hidden, part in groupby(shown, lambda column: column.is_hidden):
@@ -179,11 +179,11 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
             for column in sorted(group, key=_column_sort_key):
                 placed.append(_place_column(column, x))
                 x += step
-            files.append(Label(start, x - start, _truncate_label(file, x - start)))
+            files.append(ColumnLabel(start, x - start, _truncate_label(file, x - start)))
             x += _GAP
         title = "hidden tests" if is_hidden else visible_title
         x = max(x, begin + _CHAR_WIDTH * len(title))
-        parts.append(Label(begin, x - begin, title))
+        parts.append(ColumnLabel(begin, x - begin, title))
     return Matrix(
         columns=placed,
         files=files,

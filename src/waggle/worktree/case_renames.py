@@ -13,7 +13,7 @@ from msgspec import Struct, structs
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.utils.spelling import Fold, StoredNames, group_spellings, list_prefixes
+from waggle.utils.spelling import NameFolder, StoredNames, group_spellings, list_prefixes
 from waggle.worktree.commits import FileChange, list_commit_files
 from waggle.worktree.undo_log import Respelling, format_paths
 
@@ -29,7 +29,11 @@ class CaseRenames(Struct, frozen=True, kw_only=True):
 
 
 def plan_case_renames(
-    repository: Repository, repo_root: str, commit: str, files: Sequence[FileChange], fold: Fold
+    repository: Repository,
+    repo_root: str,
+    commit: str,
+    files: Sequence[FileChange],
+    fold: NameFolder,
 ) -> CaseRenames:
     """Pair the deletions and additions in `files` that name the same file in `repo_root`.
 
@@ -59,7 +63,7 @@ def plan_case_renames(
 
 
 def _find_respellings(
-    deleted: Collection[str], spellings: dict[str, set[str]], names: StoredNames, fold: Fold
+    deleted: Collection[str], spellings: dict[str, set[str]], names: StoredNames, fold: NameFolder
 ) -> tuple[Respelling, ...]:
     """Return the renames for the `deleted` paths and their parents that have one new spelling."""
     respellings = {}
@@ -76,7 +80,7 @@ def _require_no_collisions(
     files: Sequence[FileChange],
     commit_files: Collection[str],
     spellings: dict[str, set[str]],
-    fold: Fold,
+    fold: NameFolder,
 ) -> None:
     """Raise if writing or deleting one of `files` would destroy another file of the commit."""
     added = {change.path for change in files if change.is_new}

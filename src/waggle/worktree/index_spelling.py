@@ -11,7 +11,13 @@ from collections.abc import Collection, Iterable
 from unicodedata import normalize
 
 from waggle.git.subprocess_git import Git
-from waggle.utils.spelling import Fold, StoredNames, detect_fold, group_spellings, list_prefixes
+from waggle.utils.spelling import (
+    NameFolder,
+    StoredNames,
+    detect_fold,
+    group_spellings,
+    list_prefixes,
+)
 from waggle.worktree.commits import SUBMODULE
 
 _UPDATE_EXACTLY = ("-c", "core.ignorecase=false", "update-index", "-z")
@@ -59,7 +65,7 @@ def _select_visible(twins: Collection[str], root: str, names: StoredNames) -> Co
 
 
 def _stage_renames(
-    git: Git, base: str, entries: dict[str, str], respelled: dict[str, str], fold: Fold
+    git: Git, base: str, entries: dict[str, str], respelled: dict[str, str], fold: NameFolder
 ) -> None:
     """Move index `entries` to their `respelled` paths where the agent, not the disk, chose them."""
     base_files = os.fsdecode(git.run("ls-tree", "-r", "-z", "--name-only", base)).split("\0")[:-1]

@@ -26,7 +26,8 @@ def test_revision_is_judged_if_its_agent_publishes_it_or_is_stopped(
     queue_project.work(*TEST)
     (old,) = queue_project.json("show", task)["candidates"]
     publisher = queue_project.write_agent("publisher", PUBLISHER)
-    new = queue_project.json("remark", old["id"], "again", "--agent", publisher)["result"]
+    ran = queue_project.waggle("remark", old["id"], "again", "--agent", publisher, "--json")
+    new = ran.result["result"]
     assert new["verdict"] is not None
     assert queue_project.content(new["commit"], "a.txt") == "xy"
 

@@ -20,7 +20,7 @@ from tests.support.gossip.nodes import TIMEOUT_S, PeerGroup, wait_until
 
 from waggle.errors import WaggleError
 from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, make_loop_waker
-from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, Key, compute_space_key
+from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, MessageKey, compute_space_key
 from waggle.sync.zenoh import LiveSettings
 
 PROJECT = "ab" * 16
@@ -306,7 +306,7 @@ def test_malformed_messages_are_counted_and_others_get_through(
     open_peer: PeerFactory, open_hostile_session: SessionFactory
 ) -> None:
     peer_a, hostile = open_peer(ONE), open_hostile_session()
-    lines_key = Key(KEY, TWO, "said").to_key_expr()
+    lines_key = MessageKey(KEY, TWO, "said").to_key_expr()
     blocking = zenoh.CongestionControl.BLOCK  # otherwise a busy machine drops some
     hostile.put(f"waggle/1/{KEY}/**", b"wild", congestion_control=blocking)
     hostile.put(f"waggle/1/{KEY}/{'x' * 32}/said", b"no replica", congestion_control=blocking)
@@ -345,9 +345,9 @@ def test_blocking_requester_stalls_neither_publisher_nor_link(open_peer: PeerFac
     directory = Path(victim.peer.settings.meeting or "", PROJECT[:16])
     arguments = (
         json.dumps([f"unixsock-stream/{directory}/{ONE[:16]}-0.sock"]),
-        Key(KEY, THREE, "here").to_key_expr(),
-        Key(KEY, ONE, "ask").to_key_expr(),
-        Key(KEY, THREE, "said").to_key_expr(),
+        MessageKey(KEY, THREE, "here").to_key_expr(),
+        MessageKey(KEY, ONE, "ask").to_key_expr(),
+        MessageKey(KEY, THREE, "said").to_key_expr(),
     )
     with subprocess.Popen(
         [sys.executable, "-c", code, *arguments], stdin=subprocess.PIPE
@@ -387,7 +387,7 @@ def test_excess_requests_are_dropped_immediately(
 
     for _ in range(300):
         hostile.get(
-            Key(KEY, ONE, "ask").to_key_expr(),
+            MessageKey(KEY, ONE, "ask").to_key_expr(),
             zenoh.handlers.Callback(ignore, drop=ended.release, indirect=False),
             payload=b"?", timeout=3600,
         )  # fmt: skip

@@ -23,7 +23,7 @@ from waggle.sync.space_session import (
     Executors,
     SpaceSession,
 )
-from waggle.sync.wire import TOPIC_SEGMENT, Key, compute_space_key
+from waggle.sync.wire import TOPIC_SEGMENT, MessageKey, compute_space_key
 from waggle.sync.zenoh import LiveSettings
 
 if TYPE_CHECKING:
@@ -69,7 +69,9 @@ def test_unread_messages_occupy_bounded_memory() -> None:
 
     def flood() -> None:
         for number in range(8 * EVENTS_BYTES_MAX // MIB):
-            peer.on_message(session, Key(space_key, f"{number:032x}", TOPIC_SEGMENT), bytes(MIB))
+            peer.on_message(
+                session, MessageKey(space_key, f"{number:032x}", TOPIC_SEGMENT), bytes(MIB)
+            )
 
     assert EVENTS_BYTES_MAX / 2 < measure_peak_bytes(flood) < 2 * EVENTS_BYTES_MAX
 

@@ -5,14 +5,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.errors import WaggleError
-from waggle.sync.wire import Key, build_wildcard_key, compute_space_key, parse_key
+from waggle.sync.wire import MessageKey, build_wildcard_key, compute_space_key, parse_key
 
 PROJECT = "ab" * 16
 REPLICA = "cd" * 16
 
 
 def test_key_round_trips() -> None:
-    key = Key(compute_space_key(PROJECT, "main"), REPLICA, "said")
+    key = MessageKey(compute_space_key(PROJECT, "main"), REPLICA, "said")
     assert parse_key(key.to_key_expr()) == key
     assert build_wildcard_key(key.space, "said") == key.to_key_expr().replace(REPLICA, "*")
 

@@ -17,7 +17,7 @@ from waggle.agents.runs.checkpointer import Checkpointer, NotSavedError
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
-from waggle.agents.runs.publish import CandidateOrigin, Claims, publish_commit
+from waggle.agents.runs.publish import AuthorKind, Claims, publish_commit
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.run_context import RunContext, RunOptions
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
@@ -348,7 +348,7 @@ class AttemptRunner:
             and not self.run_context.brokers.has_seen_candidates(self.run)
         )
         try:
-            origin: CandidateOrigin = "blind" if is_blind else "race"
+            origin: AuthorKind = "blind" if is_blind else "race"
             submission = Submission(
                 commit=commit,
                 claims=claims,

@@ -19,7 +19,7 @@ from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.worktree import commits
 
-CandidateOrigin = Literal["freely", "race", "blind"]
+AuthorKind = Literal["freely", "race", "blind"]
 """Who made a candidate: any caller, an agent in a race, or one that saw no other candidates."""
 
 
@@ -74,7 +74,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     flags: Sequence[str] = (),
     denied_hosts: Sequence[str] = (),
     key: str | None = None,
-    origin: CandidateOrigin = "freely",
+    origin: AuthorKind = "freely",
     worker_report: WorkerReport | None = None,
 ) -> Written | None:
     """Publish `commit` as a candidate. Return None if it equals this author's previous one.

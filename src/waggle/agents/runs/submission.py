@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 
 from msgspec import Struct
 
-from waggle.agents.runs.publish import CandidateOrigin, Claims
+from waggle.agents.runs.publish import AuthorKind, Claims
 from waggle.state.runs import EndStatus
 
 NOTE_CHARS_MAX = 2000
@@ -29,7 +29,7 @@ class Submission(Struct, frozen=True, kw_only=True):
     claims: Claims
     flags: tuple[str, ...]
     """Warnings to show with the candidate."""
-    origin: CandidateOrigin
+    origin: AuthorKind
     unfinished: str = ""
     """Why the agent did not finish: it crashed, timed out or was stopped. Empty if it finished."""
     question: str = ""

@@ -77,12 +77,12 @@ def run_checks(
         device.close()
 
 
-_Check = Callable[[DeviceState], Diagnoses]
+_DeviceCheck = Callable[[DeviceState], Diagnoses]
 
 
-def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
+def _select_checks(device: DeviceState) -> tuple[_DeviceCheck, ...]:
     """Return the checks that apply. Most need git and a store."""
-    always: tuple[_Check, ...] = (
+    always: tuple[_DeviceCheck, ...] = (
         machine.check_git,
         machine.check_ssh_keygen,
         machine.check_medium,
@@ -91,7 +91,7 @@ def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
     )
     if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
         return always
-    local: tuple[_Check, ...] = (
+    local: tuple[_DeviceCheck, ...] = (
         store.check_config,
         store.check_journal,
         machine.check_shared_files,
@@ -117,7 +117,7 @@ def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
     )
 
 
-def _run_check(device: DeviceState, check: _Check) -> list[Diagnosis]:
+def _run_check(device: DeviceState, check: _DeviceCheck) -> list[Diagnosis]:
     code, ok_message = check.__name__.removeprefix("check_").replace("_", "-"), check.__doc__ or ""
     try:
         findings = list(check(device))

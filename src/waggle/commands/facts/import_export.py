@@ -30,7 +30,7 @@ from waggle.commands.operation import arg, operation
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.log.entry import Id
 from waggle.space import Draft
-from waggle.state.facts import FACTS, FactAssert, Source, Term, Value
+from waggle.state.facts import FACTS, FactAssert, FactSource, FactValue, Term
 from waggle.state.registers import Register
 from waggle.store.journal import Written
 from waggle.utils.clock import ENTRY_BYTES_MAX
@@ -53,8 +53,8 @@ class FactLine(Model, frozen=True, kw_only=True, omit_defaults=True):
 
     entity: Term
     attribute: Term
-    value: Value
-    source: Source | None = None
+    value: FactValue
+    source: FactSource | None = None
     id: Id | None = None
     by: str | None = None
     at: str | None = None

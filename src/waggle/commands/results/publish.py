@@ -10,7 +10,7 @@ import msgspec
 
 from waggle.agents.reviews.task_changes import isolate_task_changes
 from waggle.agents.runs.publish import (
-    CandidateOrigin,
+    AuthorKind,
     Claims,
     hash_content,
     publish_commit,
@@ -140,7 +140,7 @@ def publish(
     else:
         leaderboard.require_base_commit(space, resolved_task)
         commit, omitted = _build_commit_to_publish(context, resolved_task, commit, path)
-        origin: CandidateOrigin = "race" if context.is_authenticated else "freely"
+        origin: AuthorKind = "race" if context.is_authenticated else "freely"
         published = publish_commit(
             space,
             resolved_task,
