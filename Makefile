@@ -6,6 +6,7 @@ BIN := .venv/bin
 NODE := tests/integration/testrunner/runners/node
 DESCRIPTIONS := tests/support/forge/descriptions
 LINTERS := tests/support/fleet/linters
+INSPECTOR := tests/support/mcp/inspector
 CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
 # Each worker collects every test, so more than this costs more than the waiting that it fills.
 WORKERS ?= $(shell expr $(CORES) + $(CORES) / 2)
@@ -59,7 +60,7 @@ lock: .venv/installed ## Resolve the dependencies again into requirements.lock
 		--no-emit-find-links --all-extras --group dev --custom-compile-command "make lock" pyproject.toml -o requirements.lock
 
 clean: ## Remove everything that was installed or built
-	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(LINTERS)/node_modules build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(LINTERS)/node_modules $(INSPECTOR)/node_modules build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 # While the stamp file is up to date, nothing is installed and no network is needed.
 .venv/installed: requirements.lock pyproject.toml
@@ -74,9 +75,10 @@ clean: ## Remove everything that was installed or built
 bytecode: .venv/installed
 	@$(BIN)/python -m compileall -q -x node_modules src tests/support tools
 
-install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/installed $(LINTERS)/node_modules/installed
+install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/installed $(LINTERS)/node_modules/installed $(INSPECTOR)/node_modules/installed
 
-# The JavaScript test runners that the integration tests start, GitHub's API description, and a linter.
+# The JavaScript test runners that the integration tests start, GitHub's API description, a linter and
+# the MCP Inspector.
 %/node_modules/installed: %/package-lock.json
 	@if command -v npm >/dev/null; then \
 		npm ci --prefix $* --ignore-scripts --no-audit --no-fund --silent && touch $@; \
