@@ -207,6 +207,31 @@ class Command(click.Command):
         super().__init__(context_settings={"help_option_names": ["-h", "--help"]}, **settings)
         self.operation = operation
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if not (isinstance(self, click.Group) or ctx.resilient_parsing):
+            self._reject_ambiguous_help(ctx, args)
+        return super().parse_args(ctx, args)
+
+    def _reject_ambiguous_help(self, ctx: click.Context, args: list[str]) -> None:
+        """Raise a usage error for a help option that may be meant as an argument.
+
+        Help exits with 0, which a script would take for the success of `once KEY psql -h HOST`.
+        """
+        if not {"-h", "--help"}.intersection(args):
+            return
+        values, _, seen = self.make_parser(ctx).parse_args([*args])
+        given = {
+            param.name
+            for param in seen
+            if isinstance(param, click.Argument)
+            and isinstance(value := values.get(param.name or ""), str | tuple)
+            and value
+        }
+        flag = "--help" if "--help" in args else "-h"
+        if self.get_help_option(ctx) in seen and ("command" in given or (given and flag == "-h")):
+            message = f"nothing was done: put `--` before arguments that include {flag}"
+            raise click.UsageError(message, ctx)
+
     def get_help_option(self, ctx: click.Context) -> click.Option | None:
         option = super().get_help_option(ctx)
         if option is not None:
