@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import os
-import socket
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from itertools import islice
-
-import psutil
 
 from waggle.commands.context import Context
 from waggle.commands.proposed_tests import TABLE_HINT
@@ -15,6 +12,7 @@ from waggle.sandbox import mounts
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.ignored_files import is_generated_dir
 from waggle.sandbox.network import hosts
+from waggle.sandbox.network.connector import filter_listening
 from waggle.secretscan.local_values import parse_env_file
 from waggle.testrunner.containers import Container
 from waggle.testrunner.ecosystems import servers
@@ -27,7 +25,6 @@ DIRECTORY_FILES_MAX = 30
 """Maximum number of files that are considered in one ignored directory, shallowest first."""
 PORTS_MAX = 100
 WARNINGS_MAX = 5
-CONNECT_TIMEOUT_S = 0.2
 
 
 def warn_about_local_servers(context: Context, sandbox: Sandbox) -> None:
@@ -40,7 +37,7 @@ def warn_about_local_servers(context: Context, sandbox: Sandbox) -> None:
         for address in servers.find_addresses(text):
             named.setdefault(address.port, []).append((file, address))
     reachable = [port for port in islice(named, PORTS_MAX) if port and _can_reach(sandbox, port)]
-    listening = _filter_listening(reachable)[:WARNINGS_MAX] if reachable else []
+    listening = filter_listening(reachable)[:WARNINGS_MAX] if reachable else []
     found = [
         Container(
             file=named[port][0][0],
@@ -91,21 +88,3 @@ def _can_reach(sandbox: Sandbox, port: int) -> bool:
     if any(service.usual_port == port for service in declared):
         return False
     return port in (*policy.ports, *allowed) or not sandbox.is_proxied
-
-
-def _filter_listening(ports: Collection[int]) -> list[int]:
-    """Return the `ports` on which a server listens, without connecting to it if possible."""
-    try:
-        sockets = psutil.net_connections("tcp")
-    except (psutil.Error, OSError):  # macOS lists sockets only for root
-        return list(filter(_accepts_connection, ports))
-    listening = {item.laddr[1] for item in sockets if item.laddr and item.status == "LISTEN"}
-    return [port for port in ports if port in listening]
-
-
-def _accepts_connection(port: int) -> bool:
-    try:
-        socket.create_connection(("localhost", port), CONNECT_TIMEOUT_S).close()
-    except OSError:  # nothing listens
-        return False
-    return True

@@ -204,13 +204,20 @@ class EnvironmentCache:
         self._planner.force_locked_installs()
         return self.compute_key(commit) != before
 
-    def describe_missing_setup(self, commit: str, among: Container[str] | None = None) -> str:
+    def describe_missing_setup(
+        self, commit: str, among: Container[str] | None = None, commands: Sequence[str] = ()
+    ) -> str:
         """Return a sentence about changed dependencies that nothing installs, or "".
 
-        With `among`, only those files are considered.
+        With `among`, only those files are considered. `commands` are the test commands.
         """
         plan = self._planner.plan_setup(commit)
-        paths = [path for path in plan.uninstalled if among is None or path in among]
+        paths = [
+            path
+            for path in plan.uninstalled
+            if (among is None or path in among)
+            and not self._planner.is_already_installed(commit, path, commands)
+        ]
         if not paths:
             return ""
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
@@ -323,6 +330,7 @@ class EnvironmentCache:
                 env, tree, command, log, SETUP_TIMEOUT_S, gateway
             )
         if process_end.exit:
+            await asyncio.to_thread(gateway.record_refused_ports, log)
             await asyncio.to_thread(_remove_environment, directory)
             raise SetupError(
                 command,

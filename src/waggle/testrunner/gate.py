@@ -165,7 +165,9 @@ class _GateRuns:
     def _describe_missing_setup(self, change: ChangeSummary) -> str:
         if not self.suite_runner.commands:  # nothing runs, so nothing needs to be installed
             return ""
-        return self.suite_runner.environments.describe_missing_setup(self.commit, change.code)
+        return self.suite_runner.environments.describe_missing_setup(
+            self.commit, change.code, self.suite_runner.commands
+        )
 
     async def add_evidence(self, request: RunRequest, evidence: Evidence) -> Evidence:
         """Return `evidence` with the result of `request`."""

@@ -9,7 +9,7 @@ import posixpath
 import re
 import shlex
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.testrunner.commit_files import CommitFiles, read_blobs
+from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.packages.formats import (
     FILE_BYTES_MAX,
     Dependencies,
@@ -24,6 +25,8 @@ from waggle.testrunner.ecosystems.packages.formats import (
     read_dependencies,
 )
 from waggle.testrunner.ecosystems.packages.installers import LockedInstall, find_locked_installs
+from waggle.testrunner.ecosystems.packages.versions import is_in_range, list_changed_ranges
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.setup_inputs import SCRIPT_CHARS_MAX, SetupInputs, find_setup_inputs
 
 USER_ENVIRONMENT_KEY = "0"
@@ -56,7 +59,7 @@ class SetupPlanner:
     ) -> None:
         self._repository = repository
         self._command = command
-        self._search_path = environ.get("PATH", os.defpath)
+        self._environ = environ
         self._always_install = False
         self._dependencies: dict[tuple[str, str], Dependencies] = {}
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
@@ -66,6 +69,27 @@ class SetupPlanner:
         """Plan a locked install for all dependencies, since the user has not installed them."""
         self._always_install = True
         self.plan_setup.cache_clear()
+
+    def is_already_installed(self, commit: str, path: str, commands: Sequence[str]) -> bool:
+        """Return whether `commit` changes only bounds in `path` that the user's packages meet."""
+        root = self._repository.work_tree
+        wanted = self._read_commit_dependencies(CommitFiles(self._repository, commit))
+        ranges = list_changed_ranges(
+            self._checkout_dependencies.get(path, Dependencies()), wanted.get(path, Dependencies())
+        )
+        if root is None or not ranges or self.plan_setup(commit).command is not None:
+            return False
+        project = Project(root, self._environ)
+        for package, bounds in ranges:
+            versions = [
+                version
+                for ecosystem in ECOSYSTEMS
+                for version in ecosystem.list_installed_versions(project, commands, path, package)
+                or ()
+            ]
+            if not versions or not all(is_in_range(version, bounds) for version in versions):
+                return False
+        return True
 
     def _plan_setup(self, commit: str) -> SetupPlan:
         files = CommitFiles(self._repository, commit)
@@ -115,7 +139,7 @@ class SetupPlanner:
             yield directory, install
 
     def _is_on_path(self, program: str) -> bool:
-        return shutil.which(program, path=self._search_path) is not None
+        return shutil.which(program, path=self._environ.get("PATH", os.defpath)) is not None
 
     def _find_changed_dependency_files(self, files: CommitFiles) -> list[str]:
         """Return the files whose dependencies differ from the user's checkout, manifests first."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from http import HTTPStatus
 from typing import TypeAlias
 
@@ -19,6 +19,7 @@ CONNECT_TIMEOUT_S = 20.0
 """How long the proxy waits for a host to accept a connection."""
 _LOCAL_LOOKUP_TIMEOUT_S = 2.0
 """How long a name that the user's proxy will resolve may take to turn out to be this machine."""
+_LISTENER_PROBE_TIMEOUT_S = 0.2
 _NEXT_ADDRESS_DELAY_S = 0.25
 """How long an address may take before the next is tried too, as RFC 8305 recommends."""
 _USER_CAN_ALLOW = (
@@ -50,6 +51,24 @@ def list_own_addresses() -> list[str]:
     """Return the current addresses of this machine's interfaces."""
     interfaces = psutil.net_if_addrs().values()
     return [item.address.partition("%")[0] for items in interfaces for item in items]
+
+
+def filter_listening(ports: Collection[int]) -> list[int]:
+    """Return the `ports` on which a server listens, without connecting to it if possible."""
+    try:
+        sockets = psutil.net_connections("tcp")
+    except (psutil.Error, OSError):  # macOS lists sockets only for root
+        return list(filter(_accepts_connection, ports))
+    listening = {item.laddr[1] for item in sockets if item.laddr and item.status == "LISTEN"}
+    return [port for port in ports if port in listening]
+
+
+def _accepts_connection(port: int) -> bool:
+    try:
+        socket.create_connection(("localhost", port), _LISTENER_PROBE_TIMEOUT_S).close()
+    except OSError:  # nothing listens
+        return False
+    return True
 
 
 class Connector:

@@ -16,10 +16,13 @@ from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network import hosts, proxy_env, registries, upstream
 from waggle.sandbox.network.hosts import AllowList, Destination, HostRule
 from waggle.sandbox.policy import ProxyEndpoint, SandboxPolicy
+from waggle.utils.process import read_last_lines
 from waggle.worktree.run_dirs import Worktree
 
 DENIED_HOSTS_MAX = 20
 """The most denied hosts that are recorded for one run."""
+OUTPUT_LINES_MAX = 10_000
+"""How many of the last lines of a run's output are searched for refused connections."""
 _PRIVATE_PROXY_PORT = 61080
 """The proxy's port in a private network. It is above the ports that Linux assigns by itself."""
 _TELEMETRY = hosts.parse_rules((
@@ -43,6 +46,8 @@ class NetworkGateway:
         """Each one is written as the entry that would allow it."""
         self._on_denied = on_denied
         self._port: int | None = None
+        self._provided_ports: tuple[int, ...] | None = None
+        """The ports of localhost that work in the program's private network, if it has one."""
         self._close_server: Callable[[], None] | None = None
         self._is_closed = False
         self._lock = threading.Lock()
@@ -88,7 +93,7 @@ class NetworkGateway:
             server = ProxyServer(connector)
             self._close_server = server.close
             if sandbox.has_network_namespace:
-                taken = (*local_ports, *allow_list.service_ports)
+                taken = self._provided_ports = (*local_ports, *allow_list.service_ports)
                 port = next(n for n in itertools.count(_PRIVATE_PROXY_PORT) if n not in taken)
                 handover_socket = os.path.join(tree.run_dir, "proxy.sock")
                 server.listen_for_handover(handover_socket, port)
@@ -108,6 +113,19 @@ class NetworkGateway:
         if self._port is None:
             return start
         return structs.replace(start, env=proxy_env.point_env_at_proxy(start.env, self._port))
+
+    def record_refused_ports(self, log_path: str) -> None:
+        """Record the user's servers that the output in `log_path` says the program could not reach.
+
+        In a private network, localhost is the program's own, so the proxy never sees such requests.
+        """
+        if self._provided_ports is None or not os.path.exists(log_path):
+            return
+        from waggle.sandbox.network.connector import filter_listening
+
+        ports = hosts.find_refused_ports(read_last_lines(log_path, OUTPUT_LINES_MAX))
+        for port in filter_listening(sorted(ports.difference(self._provided_ports))):
+            self._record(Destination("localhost", port))
 
     def _record(self, destination: Destination) -> None:
         entry = destination.to_entry()

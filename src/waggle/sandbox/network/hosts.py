@@ -28,6 +28,10 @@ _SWITCH_WORDS = frozenset({"all", "any", "open", "none", "on", "off", "true", "f
 _URL = re.compile(
     r"\b(https?|wss?)://(?:[^\s/\"'<>]*@)?(\[[^\]\s]*\](?::\d+)?|[\w.:-]+)", re.IGNORECASE
 )
+_LOCAL_PORT = re.compile(
+    r"(?:localhost|127\.0\.0\.1|::1)(?:\]?:|[\"'),]{0,3} port[ =]|['\"], )([0-9]{1,5})\b"
+)
+_REFUSAL = re.compile(r"(?i)refused|(?:failed to|could ?n.t|could not|cannot|can.t) connect")
 _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 _METADATA_ADDRESSES = frozenset(
     {"fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"}
@@ -198,6 +202,12 @@ def find_url_rules(text: str) -> Iterator[HostRule]:
         except ValueError:  # a template, such as https://HOST:PORT
             continue
         yield HostRule(found.host, found.port)
+
+
+def find_refused_ports(output: str) -> set[int]:
+    """Return the ports of localhost that the lines of `output` report a failed connection to."""
+    lines = filter(_REFUSAL.search, output.replace("\\n", "\n").splitlines())  # it may be JSON
+    return {int(port) for line in lines for port in _LOCAL_PORT.findall(line)}
 
 
 def normalize_host(text: str) -> str:

@@ -195,6 +195,11 @@ class Ecosystem:
     ) -> set[str] | None:
         """Return the modules that are installed in the environment where `commands` run."""
 
+    def list_installed_versions(
+        self, project: Project, commands: Sequence[str], manifest: str, package: str
+    ) -> list[str] | None:
+        """Return the versions of a package in `manifest` that `commands` may use."""
+
     # --- commands: which files decide what is tested (script_deps.py) -----------------------------
 
     interpreters: tuple[str, ...] = ()

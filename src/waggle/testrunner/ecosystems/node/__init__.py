@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -123,6 +123,15 @@ class _JavaScript(Ecosystem):
 
     find_test_command = staticmethod(detect.find_test_command)
     find_fallback_test_command = staticmethod(detect.find_fallback_test_command)
+
+    def list_installed_versions(
+        self, project: Project, _commands: Sequence[str], manifest: str, package: str
+    ) -> list[str] | None:
+        directory, name = posixpath.split(manifest)
+        if name != "package.json":
+            return None
+        installed = project.enter(directory).read_toml_or_json(f"node_modules/{package}/{name}")
+        return [str(installed.get("version"))]
 
     def find_setup_command(self, project: Project) -> str | None:
         return (

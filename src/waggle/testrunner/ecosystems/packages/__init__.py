@@ -4,4 +4,5 @@ compiled     which compiled dependencies another test run can reuse
 formats      the packages that manifests and lock files list
 installers   commands that only install packages, and each ecosystem's locked install
 scripts      the shell commands behind `make TARGET` and `npm run SCRIPT`
+versions     whether an installed version is within changed bounds
 """

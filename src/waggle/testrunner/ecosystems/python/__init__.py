@@ -28,7 +28,7 @@ from waggle.testrunner.ecosystems.base import (
     OutputPatterns,
     RunnerSummary,
 )
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import Project, list_parent_dirs
 from waggle.testrunner.ecosystems.python import detect, manifests, missing_deps, packages
 from waggle.testrunner.ecosystems.python.expected_values import (
     EXPECTED_VALUE_FINDER,
@@ -125,6 +125,18 @@ class _Python(Ecosystem):
             for site in glob.glob(f"{glob.escape(prefix)}/lib/python*/*-packages"):
                 modules |= {name.partition(".")[0] for name in os.listdir(site) if "-" not in name}
         return modules
+
+    def list_installed_versions(
+        self, project: Project, commands: Sequence[str], manifest: str, package: str
+    ) -> list[str] | None:
+        if not manifest.endswith((".txt", ".in", "pyproject.toml", "setup.cfg", "setup.py")):
+            return None
+        venvs = [name for command in commands for name in _ENVIRONMENT.findall(command)]
+        pythons = [f"{os.path.expanduser(name)}/bin/python" for name in venvs]
+        if not all(map(_ENVIRONMENT.search, commands)):
+            pythons += detect.list_interpreters(project)
+        versions = (detect.find_installed_version(project, python, package) for python in pythons)
+        return list(filter(None, versions))
 
     interpreters = (r"python[\d.]*",)
     runners = (r"py\.?test", "unittest", "nose2?", "nosetests", "tox", "nox")

@@ -232,6 +232,24 @@ def _find_managed_venvs(project: Project) -> Iterator[str]:
                 yield directory
 
 
+def find_installed_version(project: Project, python: str, package: str) -> str | None:
+    """Return the version of `package` that the interpreter `python` has, or None."""
+    from importlib.metadata import distributions  # slow to import
+
+    if os.sep in python:
+        roots = _list_venv_import_roots(project, os.path.dirname(os.path.dirname(python)))
+    else:
+        argv = (python, "-c", "import sys; print(*filter(None, sys.path), sep='\\n')")
+        try:
+            completed = run_process(
+                argv, cwd=project.root, environ=project.environ, timeout_s=PROBE_TIMEOUT_S
+            )
+        except OSError:  # the interpreter is missing
+            return None
+        roots = os.fsdecode(completed.stdout).splitlines()
+    return next((found.version for found in distributions(name=package, path=roots)), None)
+
+
 def _locate_modules(project: Project, python: str, names: Sequence[str]) -> dict[str, str]:
     """Return the path of each module in `names` that `python` can import."""
     if os.sep not in python:
