@@ -33,6 +33,11 @@ class Repository:
         """The directory for waggle's own files, shared by all worktrees."""
         return os.path.join(self.common_dir, STORE_DIR)
 
+    @property
+    def is_secondary_worktree(self) -> bool:
+        """Whether this is a linked worktree of a repository that has a main one."""
+        return self.git_dir != self.common_dir and not _is_bare(self.git_dir)
+
 
 def _read_first_line(path: str) -> str | None:
     try:

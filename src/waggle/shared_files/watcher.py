@@ -10,6 +10,7 @@ from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.shared_files.disk import SharedFiles
 from waggle.shared_files.known_versions import DB_FILE, VersionStore
 from waggle.shared_files.notifier import create_notifier
@@ -27,6 +28,16 @@ IDLE_POLL_S = 1.0
 """How often to check whether any files are shared."""
 
 
+def require_main_worktree(repository: Repository) -> None:
+    """Raise `invalid` in a linked worktree, because the shared files are in the main one."""
+    if repository.is_secondary_worktree:
+        raise WaggleError(
+            "invalid",
+            "files can only be shared from the main working tree",
+            "Run the command there. `git worktree list` names it first.",
+        )
+
+
 @contextmanager
 def open_synchronizer(
     space: LocalSpace, *, long_running: bool, wait_ms: int = 0
@@ -40,6 +51,7 @@ def open_synchronizer(
         raise WaggleError(
             "environment", "this repository has no working tree", "Use a clone that is not bare."
         )
+    require_main_worktree(space.repository)  # elsewhere, every shared file would look deleted
     with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
         last_texts = {path: reader.text for path, reader in store.load_file_states().items()}
         files = SharedFiles(root, store_dir)

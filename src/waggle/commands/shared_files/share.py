@@ -15,6 +15,7 @@ from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.errors import WaggleError
 from waggle.onboarding.claude_memory import MEMORY_DIR
 from waggle.shared_files.disk import (
+    SharedFiles,
     UnshareableFileError,
     find_shared_root,
     is_shareable,
@@ -27,6 +28,7 @@ from waggle.shared_files.merged_text import (
     read_blob_text,
     replay_saves,
 )
+from waggle.shared_files.watcher import require_main_worktree
 from waggle.space import Draft
 from waggle.state.file_saves import FileSave, StoredSave, list_file_saves, list_saved_paths
 from waggle.store.wakeup import is_daemon_running
@@ -56,6 +58,8 @@ class SharedItems(Model, frozen=True, kw_only=True):
     items: tuple[str, ...]
     node: bool
     """Whether a sync daemon is watching them."""
+    empty: tuple[str, ...] = ()
+    """The paths that were just shared but hold no file to share yet."""
 
 
 def _format_shared_items(result: SharedItems) -> Iterator[str]:
@@ -64,6 +68,8 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
         if result.items
         else "no files are shared on this device"
     )
+    for path in result.empty:
+        yield f"note: there is no .md or .txt file at {sanitize_line(path)} yet"
     if result.items and not result.node:
         yield (
             "Run `waggle up` to watch them. Otherwise `waggle sync` and `waggle files` pick up "
@@ -117,11 +123,17 @@ def share(
     if claude and stop:
         claude_memory.stop_sharing(context)
     sync_shared_files(context, wait_until_stable=True)
-    return SharedItems(items=tuple(items), node=is_daemon_running(context.space.store_dir))
+    disk = SharedFiles(context.repository.work_tree or "", context.space.store_dir)
+    return SharedItems(
+        items=tuple(items),
+        node=is_daemon_running(context.space.store_dir),
+        empty=() if stop else tuple(path for path in relative_paths if not disk.list_files([path])),
+    )
 
 
 def _to_work_tree_path(context: Context, path: str) -> str:
     """Return `path` relative to the working tree's root; raise `invalid`."""
+    require_main_worktree(context.repository)
     root = context.repository.work_tree
     if root is None or context.cwd_repository.work_tree != root:
         raise WaggleError(
@@ -253,6 +265,7 @@ def files(context: Context) -> SharedList:
 
     Also reports what happened when a stale copy was written over a newer one.
     """
+    require_main_worktree(context.repository)
     sync_shared_files(context, wait_until_stable=True)
     db = context.space.refresh_view()
     with closing(VersionStore(context.space.store_dir)) as known_texts:
