@@ -78,7 +78,11 @@ def create_project(directory: Path) -> Path:
     for name, text in PROJECT.items():
         (directory / name).write_text(text)
     identity = ("-c", "user.name=customer", "-c", "user.email=customer@example.invalid")
-    for args in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "a shop"]):
+    for args in (
+        ["init", "-q", "--object-format=sha1"],
+        ["add", "."],
+        ["commit", "-q", "-m", "a shop"],
+    ):
         subprocess.run(["git", *identity, *args], cwd=directory, check=True)
     return directory
 

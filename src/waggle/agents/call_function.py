@@ -2,7 +2,7 @@
 
 This script runs in its own process, with the agent's copy of the repository as its working
 directory, and does not import waggle. If the function returns a string, that is its summary of the
-work.
+work. A further argument is a path that only the sandbox needs.
 """
 
 from __future__ import annotations

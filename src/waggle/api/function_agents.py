@@ -15,6 +15,7 @@ from typing import TypeAlias
 
 from waggle.agents import call_function
 from waggle.errors import WaggleError
+from waggle.sandbox.host_tools import is_too_broad_to_expose
 
 AgentFunction: TypeAlias = Callable[[str], object]
 """A function that is called with the prompt, in its own copy of the repository."""
@@ -48,6 +49,10 @@ def _build_function_command(function: AgentFunction) -> str:
         levels_up = module.count(".") + (stem == "__init__")
         directory = os.path.normpath(os.path.join(directory, *[os.pardir] * levels_up))
     argv = [sys.executable, call_function.__file__, directory, f"{module}.{name}"]
+    if is_too_broad_to_expose(directory, os.path.expanduser("~")):
+        # The sandbox exposes the paths in a command line, but not this directory as a whole.
+        package = os.path.join(directory, module.partition(".")[0])
+        argv.append(package if os.path.isdir(package) else os.path.abspath(file))
     return f"{_derive_agent_name(name)}={shlex.join(argv)}"
 
 

@@ -133,7 +133,9 @@ class LiveTable:
     def render_table(self) -> Table:
         # Leave room for the `^C` that the terminal echoes, or a stale row stays on the screen.
         width = self.console.width - len("^C")
-        table = Table(box=None, pad_edge=False, width=width)
+        # A heading that is drawn while the first message is printed would end up on its line.
+        has_rows = bool(self.phases or self.rows)
+        table = Table(box=None, pad_edge=False, width=width, show_header=has_rows)
         for heading in ("agent", "state", "time", "tests"):
             table.add_column(heading, no_wrap=True)
         table.add_column("activity", no_wrap=True, overflow="ellipsis", ratio=1)

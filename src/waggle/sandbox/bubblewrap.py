@@ -367,7 +367,8 @@ class BubblewrapSandbox(Sandbox):
         for path in exposed_paths:
             real = os.path.realpath(path)
             is_in_repo = f"{real}/".startswith(f"{self.repo_root}/")
-            is_virtual = path.startswith(("/dev/", "/proc/"))  # the sandbox has its own
+            # The sandbox has its own devices and processes, but /dev/shm holds ordinary files.
+            is_virtual = path.startswith(("/dev/", "/proc/")) and not real.startswith("/dev/shm/")  # noqa: S108
             if is_in_repo or is_virtual or host_tools.is_too_broad_to_expose(real, self.home):
                 continue
             table.add_symlink_chain(path)

@@ -218,7 +218,9 @@ class AttemptRunner:
             "agent", lambda text: self._emit("warning", message=text)
         ) as services:
             with self._denied.create_gateway() as gateway:
-                return await self._run_client(tree, gateway, services, restart=restart)
+                process_end = await self._run_client(tree, gateway, services, restart=restart)
+            await asyncio.to_thread(gateway.record_refused_ports, self.log_path)
+            return process_end
 
     async def _run_client(
         self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool

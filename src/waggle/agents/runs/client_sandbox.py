@@ -104,6 +104,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     if client is not None:
         messages = _describe_withheld(test_env, client, config, installer, start)
         logins.add_warnings([sanitize_line(message, 2000) for message in messages])
+    logins.add_warnings(list(_describe_too_broad_paths(test_env, exposed_paths)))
     start = gateway.route_through_proxy(start)
     keys = (name for name in start.env if name in config.variables or is_provider_key(name))
     return (
@@ -289,6 +290,23 @@ def _describe_withheld(
                 )
     if sandbox.capabilities.hides_files:
         yield from _describe_hidden_paths(test_env, client, config)
+
+
+def _describe_too_broad_paths(test_env: TestEnvironment, paths: Sequence[str]) -> Iterator[str]:
+    """Yield a message for each of the `paths` that an agent needs but the sandbox leaves out."""
+    sandbox, root = test_env.sandbox, test_env.repository.work_tree or os.devnull
+    granted = [*map(os.path.realpath, (root, *sandbox.policy.readable, *sandbox.policy.writable))]
+    for path in sorted(set(map(os.path.realpath, paths)) - {os.sep}):
+        if (
+            sandbox.capabilities.hides_files
+            and host_tools.is_too_broad_to_expose(path, test_env.home)
+            and not host_tools.is_within(path, granted)
+        ):
+            yield sanitize_line(
+                f"an agent cannot see {path}, which its command line names, because it may hold "
+                "personal files. If the agent needs a file there, add --readable FILE.",
+                2000,
+            )
 
 
 def _describe_hidden_paths(

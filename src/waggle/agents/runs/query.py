@@ -134,6 +134,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         logins.sync_and_untrack_home(tree.home)
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
         await login_task
+    await asyncio.to_thread(gateway.record_refused_ports, log_path)
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))

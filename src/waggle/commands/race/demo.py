@@ -27,6 +27,7 @@ from waggle.commands.results.output import CandidateShape
 from waggle.commands.results.question import QuestionShape
 from waggle.commands.verdict_text import format_label
 from waggle.errors import WaggleError
+from waggle.git.subprocess_git import build_git_environment
 from waggle.utils.text import sanitize_line
 
 
@@ -115,6 +116,10 @@ def _find_examples_dir() -> str:
 def _create_buggy_repository(examples: str, directory: str) -> str:
     """Create a new repository with the buggy project and return its path."""
     project = os.path.join(directory, "ferry")
+    if os.path.lexists(project):
+        raise WaggleError(
+            "would_lose", f"{project} already exists", "Nothing was started. Omit --folder."
+        )
     shutil.copytree(
         os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
     )
@@ -122,12 +127,13 @@ def _create_buggy_repository(examples: str, directory: str) -> str:
         file.write("__pycache__/\n.pytest_cache/\n")
     identity = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
     settings = ("-c", "init.defaultBranch=main", "-c", f"core.hooksPath={os.devnull}")
+    env = build_git_environment(os.environ)
     for arguments in (
-        ("init", "-q"),
+        ("init", "-q", "--object-format=sha1"),
         ("add", "-A"),
-        ("commit", "-q", "-m", "Add the ferry booking code"),
+        ("commit", "-q", "--no-gpg-sign", "-m", "Add the ferry booking code"),
     ):
-        subprocess.run(["git", *identity, *settings, *arguments], cwd=project, check=True)
+        subprocess.run(["git", *identity, *settings, *arguments], cwd=project, env=env, check=True)
     return project
 
 
