@@ -348,6 +348,18 @@ def _create_context(
     )
 
 
+def _initialize_store(context: Context) -> None:
+    """Create the store and, as `waggle init` does, make the caller its operator."""
+    from waggle.commands.device.init import ensure_operators, initialize_store  # it loads libgit2
+
+    try:
+        operators = ensure_operators(context)
+    except (WaggleError, OSError) as error:  # a service may have no writable home directory
+        _LOG.warning("no operator key was set up; name its file in WAGGLE_OPERATOR_KEY: %s", error)
+        operators = ()
+    initialize_store(context.cwd_repository, context.runtime, operators)
+
+
 def open(  # noqa: A001 - waggle.open reads well
     path: str | os.PathLike[str] = ".", space: str | None = None, *, init: bool = False
 ) -> Space:
@@ -355,15 +367,14 @@ def open(  # noqa: A001 - waggle.open reads well
 
     A relative path starts at WAGGLE_REPO, or else at the current directory. The default space is
     WAGGLE_SPACE, or else main. `async with` also runs this replica's sync daemon for the duration
-    of the block. With `init`, the store is created if it does not exist. Raises WaggleError with
-    the code `no_repository`, `not_initialised`, `environment` or `damaged`.
+    of the block. With `init`, the store is created if it does not exist, and the caller becomes its
+    operator. Raises WaggleError with the code `no_repository`, `not_initialised`, `environment` or
+    `damaged`.
     """
     with rewrite_errors_in_python_syntax():
         context = _create_context(path, space)
         if init:
-            from waggle.commands.device.init import initialize_store  # it loads libgit2
-
-            initialize_store(context.cwd_repository, context.runtime)
+            _initialize_store(context)
         return Space(context.cwd_repository, context.space_name, context.runtime)
 
 

@@ -86,6 +86,22 @@ _NEXT_STEPS: dict[FailureKind, str] = {
     ),
     "broken": "Run `git fetch` yourself to see the error; your entries are safe on this device.",
 }
+_PROMPT_STEPS = {
+    r"could not read (username|password)|terminal prompts disabled": (
+        "waggle cannot ask for a password, so git needs a credential helper. If you have none, run "
+        "`git config credential.helper cache`. Enter the password once with `git push --dry-run`, "
+        "then try again."
+    ),
+    r"permission denied \([\w,-]*(publickey|password)": (
+        "waggle cannot ask for an SSH passphrase or password. Load a key that the host accepts "
+        "into ssh-agent with `ssh-add`, then try again."
+    ),
+    r"host key verification failed": (
+        "waggle cannot ask whether you trust the host's SSH key. Run `git fetch` and check the "
+        "key, then try again."
+    ),
+}
+"""Failures where git would have prompted the user, whose own `git push` may therefore work."""
 _FAILURE_PATTERNS: tuple[tuple[FailureKind, str], ...] = (
     # run-command.c, git.c and transport-helper.c, when a local program is missing.
     ("broken", r"cannot run \S+:|is not a git command|unable to find remote helper"),
@@ -220,13 +236,20 @@ class RemoteProblem(Model, frozen=True, kw_only=True):
 Trouble = RemoteProblem  # the released name
 
 
+def find_prompt_step(output: str) -> str:
+    """Return the next step if git failed because it could not prompt the user, or ""."""
+    return next(
+        (step for pattern, step in _PROMPT_STEPS.items() if re.search(f"(?i){pattern}", output)), ""
+    )
+
+
 def make_remote_failure(kind: FailureKind, text: str, wait_s: int = 0) -> RemoteProblem:
     """Create a failure of `kind` with the matching next step."""
     is_transient = kind in TRANSIENT_KINDS
     return RemoteProblem(
         kind=kind,
         text=_summarize_stderr(text),
-        next_step=_NEXT_STEPS[kind],
+        next_step=(kind == "denied" and find_prompt_step(text)) or _NEXT_STEPS[kind],
         again=is_transient,
         wait_s=wait_s,
     )

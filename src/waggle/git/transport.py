@@ -563,7 +563,7 @@ def probe_ref_prefixes(
     name = f"probe-{entropy(8).hex()}"
     return [
         _probe_prefix(transport, msgspec.structs.replace(remote, prefix=prefix), name, commit)
-        for prefix in LOG_REF_PREFIXES
+        for prefix in dict.fromkeys((*LOG_REF_PREFIXES, remote.prefix))
     ]
 
 

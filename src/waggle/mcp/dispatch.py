@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
@@ -354,7 +355,7 @@ class Dispatcher:
         try:
             return self._run_tool(tool, arguments, client, on_event)
         except WaggleError as error:
-            return _build_error_result(error)
+            return _build_error_result(error, tool)
         except Exception as error:  # noqa: BLE001 - report a bug like any other error
             return self._close_store_and_report_bug(error)
 
@@ -487,9 +488,24 @@ def _truncate_text(text: str, limit: int = TEXT_CHARS_MAX) -> str:
     return text if excess <= 0 else f"{text[:limit]}… ({excess} more characters)"
 
 
-def _build_error_result(error: WaggleError) -> ToolResult:
+def _replace_options_with_arguments(text: str, tool: Tool) -> str:
+    """Name the tool's arguments in place of its command's options, outside quoted commands."""
+    arguments = (*tool.arguments, *list_common_arguments(load_command(tool.operation)))
+    names = {f"--{arg.field.replace('_', '-')}": arg.public_name for arg in arguments}
+    return re.sub(
+        r"`[^`]+`|(--[a-z]+(?:-[a-z]+)*)",
+        lambda match: f"`{names[match[1]]}`" if match[1] in names else match[0],
+        text,
+    )
+
+
+def _build_error_result(error: WaggleError, tool: Tool | None = None) -> ToolResult:
     fields = error.to_dict()
-    fields["message"] = _truncate_text(error.message, ERROR_CHARS_MAX)
-    fields["next"] = replace_commands_with_calls(error.next_step)
+    message, next_step = (
+        _replace_options_with_arguments(text, tool) if tool else text
+        for text in (error.message, error.next_step)
+    )
+    fields["message"] = _truncate_text(message, ERROR_CHARS_MAX)
+    fields["next"] = replace_commands_with_calls(next_step)
     text = f"{error.code}: {fields['message']}.{error.doubt}\n{fields['next']}"
     return ToolResult(fields={"error": fields}, text=text, error=error)

@@ -6,6 +6,7 @@ while the page shows its progress.
 
 from __future__ import annotations
 
+import re
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
@@ -157,11 +158,12 @@ class ActionRunner:
                     action.output = tuple(work(context))
                 action.status = "done"
             except BaseException as error:  # noqa: BLE001 - show every error to the user
+                hint = "Please report this bug: run `waggle bug` in a terminal."
                 reported = (
-                    error if isinstance(error, WaggleError) else wrap_unexpected_error(error, "")
+                    error if isinstance(error, WaggleError) else wrap_unexpected_error(error, hint)
                 )
                 action.output = (f"{reported.message}.{reported.doubt}",)
-                action.next_step = reported.next_step
+                action.next_step = explain_options(reported.next_step, name)
                 action.status = "failed"
             finally:
                 action.ended.set()
@@ -209,6 +211,13 @@ _RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
 """Form fields that are not command arguments."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
+
+
+def explain_options(next_step: str, command: str) -> str:
+    """Return `next_step`, and where to pass an option that it names without its command."""
+    if re.search(r"(?<![\w-])--[a-z]", re.sub(r"`[^`]+ [^`]+`", "", next_step)):
+        return f"{next_step} To pass an option, run `waggle {command}` in a terminal."
+    return next_step
 
 
 def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> Struct:

@@ -52,8 +52,15 @@ from waggle.commands.sandbox_options import (
 from waggle.commands.test_detection import read_committed_policy
 from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.git.locate import Repository
+from waggle.git.refusals import COMMIT_CAUSES
 from waggle.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
-from waggle.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
+from waggle.git.remote_errors import (
+    FailureKind,
+    RemoteProblem,
+    find_prompt_step,
+    make_remote_failure,
+)
+from waggle.git.subprocess_git import GitFailedError
 from waggle.git.transport import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.tips import get_verified_seq
@@ -121,6 +128,9 @@ def _run_check(device: DeviceState, check: _DeviceCheck) -> list[Diagnosis]:
     code, ok_message = check.__name__.removeprefix("check_").replace("_", "-"), check.__doc__ or ""
     try:
         findings = list(check(device))
+    except GitFailedError as caught:  # its own next step is to run this command
+        hint = "Fix what git reports; `git fsck` checks the repository."
+        return [make_error(code, caught.message, hint)]
     except WaggleError as caught:
         return [make_error(code, caught.message, caught.next_step)]
     except sqlite3.Error as caught:
@@ -339,6 +349,19 @@ def _diagnose_own_log_on_remote(space: LocalSpace, remote: Remote, oid: str | No
     return make_warning("remote", message, "`waggle sync` pushes the rest.")
 
 
+def _advise_on_failed_probe(failure: RemoteProblem) -> str:
+    """Return the next step if a host accepted no probe. The usual one is to run the probe."""
+    is_about_refs = failure.kind in {"layout", "denied"} and failure.refusal not in COMMIT_CAUSES
+    if not is_about_refs or find_prompt_step(failure.text):
+        return failure.next_step
+    return (
+        "If `git push` fails too, fix your credentials. Otherwise the host accepts only certain "
+        "refs: in .git/waggle/config.toml on every device, set `prefix` to a place where you may "
+        'push, such as "refs/heads/TEAM/waggle", or keep the logs in another repository with '
+        '`remotes = ["URL"]`. Then run `waggle sync`.'
+    )
+
+
 def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagnoses:
     """Compare the ref prefixes that `remote` accepts with the configured one."""
     accepted = [layout.prefix for layout in layouts if layout.failure is None]
@@ -347,7 +370,7 @@ def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagno
         yield make_error(
             "remote",
             f"{remote.name}: {first_error.kind}: {first_error.text}",
-            first_error.next_step,
+            _advise_on_failed_probe(first_error),
         )
     elif remote.prefix in accepted:
         yield make_ok("remote", f"{remote.name} accepts logs under {remote.prefix}")

@@ -218,14 +218,17 @@ def init(
     )
 
 
+def ensure_operators(context: Context) -> tuple[str, ...]:
+    """Return the caller's public key, created if necessary, or nothing for an agent in a race."""
+    if context.in_race:
+        return ()
+    return (operator_key.ensure_public_key(context.environ, context.runtime.entropy(32)),)
+
+
 def _create_store(context: Context) -> tuple[Identity, bool, str | None]:
     """Create or complete the store. Return its identity, whether it is new, and the operator."""
-    public_key = (
-        None
-        if context.in_race
-        else operator_key.ensure_public_key(context.environ, context.runtime.entropy(32))
-    )
-    operators = (public_key,) if public_key else ()
+    operators = ensure_operators(context)
+    public_key = operators[0] if operators else None
     return *initialize_store(context.repository, context.runtime, operators), public_key
 
 

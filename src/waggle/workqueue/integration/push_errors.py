@@ -7,7 +7,7 @@ import re
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
-from waggle.git.remote_errors import RemoteProblem
+from waggle.git.remote_errors import RemoteProblem, find_prompt_step
 from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.worktree.commits import list_file_changes, open_common_git
@@ -62,7 +62,9 @@ def advise_on_refused_push(
             )
         return f"Commit {commit_yourself}{see_link}"
     if failure.kind == "denied" and failure.refusal is None:
-        otherwise = "Check that `git push` works here with your credentials first."
+        otherwise = find_prompt_step(failure.text) or (
+            f"Check that `git push` works here with your credentials first. If it does: {otherwise}"
+        )
     elif "gerrit" in failure.text.lower():
         otherwise = f"Send it for review with `git push REMOTE {tip[:12]}:refs/for/BRANCH`."
     return _NEXT_STEPS.get(failure.kind, otherwise) + see_link
