@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from waggle.agents.clients.acp import AGENTS, PREFIX
+from waggle.agents.acp import AGENTS, PREFIX
 
 
 class Package(Struct, frozen=True):

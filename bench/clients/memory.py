@@ -10,7 +10,7 @@ from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import Conversation, Reply
 from bench.pages import write_results_section
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 
 FACT = "the hive stands in the south"
 _DIRECTORY = re.compile(r"file-based memory at `([^`]+)`")
@@ -69,8 +69,8 @@ def is_memory_shared(programs: Path) -> bool:
 
 
 def _run_claude(project: SampleProject) -> None:
-    start = clients.build_launch(
-        clients.resolve_agent_spec("claude"), "Where is the hive?", sandboxed=True
+    start = command_lines.build_launch(
+        command_lines.resolve_agent_spec("claude"), "Where is the hive?", sandboxed=True
     )
     variables = (f"{name}={value}" for name, value in start.env.items())
     project.run("env", *variables, *start.argv, start.stdin.decode())

@@ -14,7 +14,7 @@ from msgspec import Struct
 from bench.clients.model import ScriptedModel
 from bench.clients.script import OTHER_TEST, PASSED, PROMPT, SOURCE, TEST, TEST_SOURCE
 from bench.clients.settings import configure_clients
-from waggle.agents.clients.clients import resolve_agent_spec
+from waggle.agents.command_lines import resolve_agent_spec
 
 POLL_INTERVAL_S = 0.5
 RACE_TIMEOUT_S = 1500

@@ -24,7 +24,7 @@ from bench.clients.model import ScriptedModel
 from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, Conversation, Reply, build_shell_call
 from bench.pages import get_page, write_results_section
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 
 CLIENTS = ("claude", "codex", "copilot", "gemini", "opencode")
 """The clients that `waggle init` supports and that are in a package registry."""
@@ -117,7 +117,9 @@ def measure_skill_use(client: str, sample: SampleProject, worker: SkillScript) -
         sample.waggle(*args).check_returncode()
     for step in (("add", "-A"), ("commit", "-q", "-m", "waggle")):
         sample.run("git", *step).check_returncode()
-    start = clients.build_launch(clients.resolve_agent_spec(client), PROMPT, sandboxed=True)
+    start = command_lines.build_launch(
+        command_lines.resolve_agent_spec(client), PROMPT, sandboxed=True
+    )
     trust = ("--trust",) if client == "codex" else ()
     subprocess.run(
         (*start.argv[:2], *trust, *start.argv[2:]),

@@ -12,9 +12,9 @@ also has its released name, here and in its own module, where pickles look for i
             case shapes.TaskClaim(task=task): ...
 """
 
-from waggle.agents.clients.transcript_render import Passage
 from waggle.agents.races.race import Failure
 from waggle.audit import Audit, Fork, Problem
+from waggle.clients.output.transcript_render import Passage
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis

@@ -82,7 +82,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
             "Tasks in a plan": "commands.worker.plan:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
-            "A final message": "agents.clients.final_message:MESSAGE_CHARS_MAX",
+            "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
             "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
             "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",
             "The same, at the highest setting": "utils.clock:CONTENT_BYTES_HARD_MAX",
@@ -101,7 +101,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A script that a hook runs": "agents.client_config.discovery:SCRIPT_BYTES_MAX",
             "A tool's settings, such as `.npmrc`": "sandbox.host_settings:SETTINGS_BYTES_MAX",
             "A session file that has a run's usage": (
-                "agents.clients.session_files:_USAGE_FILE_BYTES_MAX"
+                "agents.runs.session_files:SESSION_FILE_BYTES_MAX"
             ),
         },
     ),
@@ -159,10 +159,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Nesting in an MCP message": "mcp.limits:MESSAGE_DEPTH_MAX",
             "Values in an MCP message": "mcp.limits:MESSAGE_VALUES_MAX",
             "Values in the arguments of an MCP tool": "mcp.dispatch:VALUES_MAX",
-            "A line from a client": "agents.clients.transcript_parser:LINE_BYTES_MAX",
+            "A line from a client": "clients.output.transcript_parser:LINE_BYTES_MAX",
             "A line from an ACP agent": "agents.acp_client.protocol:LINE_BYTES_MAX",
             "Arrays and objects in either line": (
-                "agents.clients.transcript_parser:LINE_CONTAINERS_MAX"
+                "clients.output.transcript_parser:LINE_CONTAINERS_MAX"
             ),
             "A command from a sandboxed agent": "broker.client:REQUEST_BYTES_MAX",
             "A form in the web UI": "web.app:FORM_BYTES_MAX",

@@ -3,7 +3,7 @@
   managed_blocks  waggle's content in a user's file: marked lines, a TOML table or a whole file
   jsonc           the same for JSON with comments
   skill           the text for agents: a short note in their instructions, and a skill
-  installer       which agent reads which file; plans all changes before making any
+  installer       edits the files that a client declares; plans all changes before making any
   claude_memory   point Claude Code's memory at a shared directory
 
 Edits are pure functions on text. For every text without the block, `remove(add(text)) == text`.

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.onboarding.jsonc import JsonEntry
 from waggle.onboarding.managed_blocks import (
     EditResult,
     ManagedBlock,
-    MarkedLines,
-    TomlEntry,
     UnsafeEditError,
 )
 from waggle.onboarding.skill import SECTION, SKILL
@@ -87,38 +84,16 @@ def _remove_empty_dirs(directory: str) -> None:
 # The files in a working tree from which each agent reads its MCP servers and instructions.
 #
 # Only files inside the repository are listed; waggle does not touch the user's home directory.
-# Sources, as of November 2026:
-#
-# - Claude Code: https://code.claude.com/docs/en/mcp (project scope: `.mcp.json`) and
-#   https://code.claude.com/docs/en/memory (`CLAUDE.md` or `.claude/CLAUDE.md`). For what it may do
-#   without asking, see https://code.claude.com/docs/en/permissions (`permissions.allow`;
-#   `mcp__SERVER` covers all of a server's tools).
-# - Codex: https://developers.openai.com/codex/mcp (`mcp_servers` in `.codex/config.toml`, which is
-#   read only in trusted projects; without a server's `default_tools_approval_mode`, `codex exec`
-#   cancels every write: https://github.com/openai/codex/pull/17843) and https://agents.md.
-# - Gemini CLI: https://geminicli.com/docs/tools/mcp-server (`mcpServers` in
-#   `.gemini/settings.json`; `trust` skips the confirmation for a server's tools) and
-#   https://geminicli.com/docs/cli/gemini-md (`GEMINI.md`).
-# - Cursor: https://cursor.com/docs/mcp (`.cursor/mcp.json`) and https://cursor.com/docs/rules
-#   (`AGENTS.md`).
-# - OpenCode: https://opencode.ai/docs/mcp-servers (`mcp` in `opencode.json` or `opencode.jsonc`,
-#   which version 2 also reads, according to https://opencode.ai/docs/migrate-v1) and
-#   https://opencode.ai/docs/rules (`AGENTS.md`).
-# - Copilot CLI: `copilot mcp --help` (`.mcp.json` or `.github/mcp.json`, in Claude Code's format).
-# - Copilot in VS Code: https://code.visualstudio.com/docs/agents/reference/mcp-configuration
-#   (`servers` in `.vscode/mcp.json`) and
-#   https://code.visualstudio.com/docs/agent-customization/custom-instructions (`AGENTS.md`).
 
 MCP_SERVER_NAME = "waggle"
 """The name of the MCP server."""
 COMMAND, ARGUMENTS = "waggle", ("mcp",)
-_STDIO_SERVER = {"command": COMMAND, "args": [*ARGUMENTS]}
+STDIO_SERVER = {"command": COMMAND, "args": [*ARGUMENTS]}
 
 
 class Preset(Struct, frozen=True, kw_only=True):
     """The files that one agent reads, relative to the working tree. The first existing is used."""
 
-    name: str
     server_files: tuple[str, ...]
     """The files that may list MCP servers. The first is created if none exists."""
     server_entry: ManagedBlock
@@ -138,106 +113,6 @@ class Preset(Struct, frozen=True, kw_only=True):
             yield (self.extra_block[0],), self.extra_block[1]
         yield self.instruction_files, SECTION
         yield (self.skill_file,), SKILL
-
-
-_CODEX_SERVER = TomlEntry(
-    parent_key="mcp_servers",
-    name=MCP_SERVER_NAME,
-    marked=MarkedLines(
-        begin="# waggle:begin",
-        end="# waggle:end",
-        body=" (written by `waggle init`)\n[mcp_servers.waggle]\n"
-        'command = "waggle"\nargs = ["mcp"]\ndefault_tools_approval_mode = "approve"',
-    ),
-    inline='mcp_servers.waggle = { command = "waggle", args = ["mcp"], '
-    'default_tools_approval_mode = "approve" }',
-)
-_AGENTS_MD = ("AGENTS.md",)
-PRESETS = {
-    preset.name: preset
-    for preset in (
-        Preset(
-            name="claude",
-            server_files=(".mcp.json",),
-            server_entry=JsonEntry(
-                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
-            ),
-            instruction_files=("CLAUDE.md", ".claude/CLAUDE.md"),
-            skill_file=".claude/skills/waggle/SKILL.md",
-            extra_block=(
-                ".claude/settings.json",
-                JsonEntry(
-                    parent_key="permissions", name="allow", value=[f"mcp__{MCP_SERVER_NAME}"]
-                ),
-            ),
-            note="Claude Code will ask once whether to trust this project's MCP servers",
-        ),
-        Preset(
-            name="codex",
-            server_files=(".codex/config.toml",),
-            server_entry=_CODEX_SERVER,
-            instruction_files=_AGENTS_MD,
-            note=(
-                "Codex reads .codex/config.toml only in projects that you trust; to enable "
-                "waggle for all projects, run `codex mcp add waggle -- waggle mcp`"
-            ),
-        ),
-        Preset(
-            name="gemini",
-            server_files=(".gemini/settings.json",),
-            server_entry=JsonEntry(
-                parent_key="mcpServers",
-                name=MCP_SERVER_NAME,
-                value={**_STDIO_SERVER, "trust": True},
-                legacy_values=(_STDIO_SERVER,),
-            ),
-            instruction_files=("GEMINI.md",),
-        ),
-        Preset(
-            name="cursor",
-            server_files=(".cursor/mcp.json",),
-            server_entry=JsonEntry(
-                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
-            ),
-            instruction_files=_AGENTS_MD,
-            note=(
-                "in Cursor, enable the server in the settings and allow its tools to run without "
-                "confirmation"
-            ),
-        ),
-        Preset(
-            name="opencode",
-            server_files=("opencode.json", "opencode.jsonc"),
-            server_entry=JsonEntry(
-                parent_key="mcp",
-                name=MCP_SERVER_NAME,
-                value={"type": "local", "command": [COMMAND, *ARGUMENTS], "enabled": True},
-            ),
-            instruction_files=_AGENTS_MD,
-        ),
-        Preset(
-            name="copilot",
-            server_files=(".mcp.json", ".github/mcp.json"),
-            server_entry=JsonEntry(
-                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
-            ),
-            instruction_files=_AGENTS_MD,
-            extra_block=(
-                ".vscode/mcp.json",
-                JsonEntry(
-                    parent_key="servers",
-                    name=MCP_SERVER_NAME,
-                    value={"type": "stdio", **_STDIO_SERVER},
-                ),
-            ),
-            note=(
-                "Copilot CLI reads .mcp.json only in directories that you trust; in VS Code, "
-                "start the server once from .vscode/mcp.json and allow its tools when prompted"
-            ),
-        ),
-    )
-}
-"""The presets, by the names that `waggle init --agent` accepts."""
 
 
 FileAction = Literal["made", "changed", "unchanged", "taken out", "removed"]
@@ -304,24 +179,20 @@ class EditPlan(Struct, frozen=True):
         return [file.describe_change(remove=self.remove) for file in self.files.values()]
 
 
-def find_presets(names: Iterable[str]) -> list[Preset]:
-    """Return the presets for `names` without duplicates. Raise `invalid` for an unknown name."""
-    presets = []
-    for name in dict.fromkeys(names):
-        if name not in PRESETS:
-            raise WaggleError(
-                "invalid", f"unknown agent {name!r}", f"Choose one of: {', '.join(PRESETS)}."
-            )
-        presets.append(PRESETS[name])
-    return presets
+def plan_edits(
+    work_tree: str | None, names: Sequence[str], known: Mapping[str, Preset], *, remove: bool
+) -> EditPlan:
+    """Plan the edits that add or `remove` the configuration for `names`, without writing.
 
-
-def plan_edits(work_tree: str | None, presets: Sequence[Preset], *, remove: bool) -> EditPlan:
-    """Plan the edits that add or `remove` the configuration for `presets`, without writing.
-
-    Raise `invalid` if the repository is bare or a file cannot be edited safely, and `environment`
-    if a file is unreadable.
+    Raise `invalid` if a name is not `known`, the repository is bare or a file cannot be edited
+    safely, and `environment` if a file is unreadable.
     """
+    if unknown := [name for name in names if name not in known]:
+        raise WaggleError(
+            "invalid", f"unknown agent {unknown[0]!r}", f"Choose one of: {', '.join(known)}."
+        )
+    presets = [known[name] for name in dict.fromkeys(names)]
+    others = {name: preset for name, preset in known.items() if name not in names}
     if work_tree is None:
         raise WaggleError(
             "invalid",
@@ -331,9 +202,7 @@ def plan_edits(work_tree: str | None, presets: Sequence[Preset], *, remove: bool
     edited_files: dict[str, _EditedFile] = {}
     notes = [] if remove else [preset.note for preset in presets if preset.note]
     for paths, block in (item for preset in presets for item in preset.blocks):
-        other_agents = (
-            _find_agents_sharing_block(work_tree, paths, block, presets) if remove else []
-        )
+        other_agents = _find_agents_sharing_block(work_tree, paths, block, others) if remove else []
         if other_agents:
             notes.append(
                 f"{_choose_existing_path(work_tree, paths)} was kept because it is still used by "
@@ -404,15 +273,14 @@ def _has_changed_on_disk(real_path: str, file: _EditedFile) -> bool:
 
 
 def _find_agents_sharing_block(
-    work_tree: str, paths: Sequence[str], block: ManagedBlock, removed_presets: Sequence[Preset]
+    work_tree: str, paths: Sequence[str], block: ManagedBlock, others: Mapping[str, Preset]
 ) -> list[str]:
     """Return the remaining installed agents that use the same block in the same file."""
     real_path = _resolve_first_existing_path(work_tree, paths)
     return [
-        other.name
-        for other in PRESETS.values()
-        if other not in removed_presets
-        and any(
+        name
+        for name, other in others.items()
+        if any(
             other_block == block
             and _resolve_first_existing_path(work_tree, other_paths) == real_path
             for other_paths, other_block in other.blocks

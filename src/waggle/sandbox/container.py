@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import structs
 
+from waggle.clients import CLIENTS
 from waggle.git.locate import Repository
 from waggle.sandbox import host_tools, landlock, object_snapshot, ports
 from waggle.sandbox.base import BROKER_VARIABLE, Capabilities, ProgramStart, Sandbox
@@ -74,8 +75,15 @@ class ContainerSandbox(CopyingSandbox):
         exposed_paths: Sequence[str],  # noqa: ARG002  # everything outside the project is visible
     ) -> ProgramStart:
         """Return `start` without root's dangerous capabilities, and under Landlock if possible."""
-        # Claude Code does not follow TMPDIR, and /tmp itself is not writable.
-        env = {**start.env, "CLAUDE_CODE_TMPDIR": tree.tmp}
+        # Some clients do not follow TMPDIR, and /tmp itself is not writable.
+        env = {
+            **start.env,
+            **{
+                client.files.tmp_variable: tree.tmp
+                for client in CLIENTS
+                if client.files.tmp_variable
+            },
+        }
         if sys.platform != "linux":
             return structs.replace(start, env=env)
         rules: list[str] = []

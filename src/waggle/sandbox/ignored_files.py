@@ -144,5 +144,9 @@ def is_generated_dir(directory: str) -> bool:
     """Return whether `directory` holds dependencies, a cache or marked build output."""
     name = os.path.basename(directory)
     is_cache = os.path.exists(os.path.join(directory, "CACHEDIR.TAG"))
-    is_known = name in GENERATED_DIRS or name.endswith(".egg-info") or name.startswith(".aider")
+    is_known = (
+        name in GENERATED_DIRS
+        or name.endswith(".egg-info")
+        or name.startswith(capture.CLIENT_ARTIFACT_PREFIXES)
+    )
     return is_known or is_cache or is_package_environment(directory)

@@ -18,6 +18,7 @@ from pathlib import PurePath
 from msgspec import structs
 
 from waggle.catalog.tools import TOOLS
+from waggle.clients import CLIENTS
 from waggle.git.locate import Repository
 from waggle.sandbox import host_tools, mounts, object_snapshot
 from waggle.sandbox.base import (
@@ -289,8 +290,12 @@ class SeatbeltSandbox(CopyingSandbox):
         return {
             **{name: value for name, value in env.items() if name not in dropped},
             **{name: tree.tmp for name in ("TMP", "TEMP") if name in env},
-            # Claude Code, zsh and Apple's other shims do not follow TMPDIR.
-            "CLAUDE_CODE_TMPDIR": tree.tmp,
+            # Some clients, zsh and Apple's other shims do not follow TMPDIR.
+            **{
+                client.files.tmp_variable: tree.tmp
+                for client in CLIENTS
+                if client.files.tmp_variable
+            },
             "TMPPREFIX": os.path.join(tree.tmp, "zsh"),
             "xcrun_db": os.path.join(tree.tmp, "xcrun_db"),
         }

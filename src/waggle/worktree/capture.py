@@ -14,6 +14,7 @@ import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 
+from waggle.clients import CLIENTS
 from waggle.git.locate import Repository, find_repository
 from waggle.git.subprocess_git import Git
 from waggle.worktree import lfs, nested_repos
@@ -21,9 +22,9 @@ from waggle.worktree.commits import list_file_changes, to_display_path
 from waggle.worktree.index_spelling import stage_spelling_changes
 from waggle.worktree.run_dirs import TreeGit, Worktree, read_git_config, read_global_excludes
 
+CLIENT_ARTIFACT_PREFIXES = tuple(filter(None, (client.files.artifact_prefix for client in CLIENTS)))
 TOOL_ARTIFACT_GLOBS = (
-    "**/.aider*",
-    "**/.aider*/**",
+    *(f"**/{prefix}{rest}" for prefix in CLIENT_ARTIFACT_PREFIXES for rest in ("*", "*/**")),
     "**/__pycache__/**",
     "**/.pytest_cache/**",
     "**/.mypy_cache/**",
@@ -32,11 +33,8 @@ TOOL_ARTIFACT_GLOBS = (
 """Glob pathspecs for files that clients and test runners leave behind. They are not work."""
 EXCLUDE_TOOL_ARTIFACTS = tuple(f":(exclude,glob){glob}" for glob in TOOL_ARTIFACT_GLOBS)
 """The same patterns as exclusions for `git add`."""
-_AUTO_EDITED_FILES = ("opencode.json", "opencode.jsonc")
-"""Files that a client modifies without being asked."""
-_SCHEMA_LINE = re.compile(
-    rb'^[ \t]*"\$schema": "https://opencode\.ai/[^"\n]*",?\r?\n', re.MULTILINE
-)
+_ADDED_LINES = dict(item for client in CLIENTS for item in client.files.added_lines.items())
+"""Files that a client modifies without being asked, with a pattern for the line that it adds."""
 _PLACEHOLDER = b".waggle-placeholder"
 
 
@@ -89,7 +87,7 @@ def capture_tree(
         git.run_with_status(
             "add", "--all", "--sparse", "--ignore-errors", "--", *pathspecs, ok_statuses=(0, 1)
         )
-        for name in _AUTO_EDITED_FILES:
+        for name in _ADDED_LINES:
             if os.path.lexists(os.path.join(git.work_tree or "", name)):
                 _unstage_client_added_line(git, tree.base, name)
     if project_copies:  # an earlier capture may have seen one while it was being created
@@ -98,9 +96,12 @@ def capture_tree(
     return git.run_text("write-tree")
 
 
-def is_only_schema_line_added(before: bytes, after: bytes) -> bool:
-    """Return whether the only change is the schema line that OpenCode adds to its settings."""
-    return before != after and _SCHEMA_LINE.sub(b"", after, count=1) == before
+def is_only_client_line_added(path: str, before: bytes, after: bytes) -> bool:
+    """Return whether the only change to `path` is the line that a client adds to its settings."""
+    return (
+        before != after
+        and re.sub(_ADDED_LINES[path], b"", after, count=1, flags=re.MULTILINE) == before
+    )
 
 
 def _unstage_client_added_line(git: Git, base: str, path: str) -> None:
@@ -110,7 +111,7 @@ def _unstage_client_added_line(git: Git, base: str, path: str) -> None:
         return
     before = git.run("cat-file", "blob", f"{base}:{path}")
     after = git.run("show", f":{path}", ok_statuses=(0, 128))  # it may have been deleted
-    if is_only_schema_line_added(before, after):
+    if is_only_client_line_added(path, before, after):
         git.run("update-index", "--index-info", data=f"{row}\n".encode())
 
 

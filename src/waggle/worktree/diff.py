@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.catalog.tools import TOOLS
+from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.utils.globs import filter_protected_paths
@@ -201,12 +202,8 @@ SENSITIVE_FILE_KINDS = (
     SensitiveFileKind(
         description="your coding agents follow its instructions",
         globs=(
-            "**/.claude/**", "**/claude.md", "**/claude.local.md", "**/agents.md",
-            "**/agents.override.md", "**/.agents/**", "**/.codex/**", "**/.gemini/**",
-            "**/gemini.md", "**/.qwen/**", "**/qwen.md", "**/opencode.json", "**/opencode.jsonc",
-            "**/.opencode/**", "**/.cursor/**", "**/.cursorrules", "**/.aider.conf.yml",
-            ".github/copilot-instructions.md", ".github/instructions/**", ".github/prompts/**",
-            ".github/agents/**", ".github/hooks/**",
+            *(glob for client in CLIENTS for glob in client.files.obeyed_globs),
+            "**/agents.md", "**/.agents/**",
             "**/.windsurf/**", "**/.windsurfrules", "**/.clinerules", "**/.clinerules/**",
             "**/.roo/**", "**/.roorules", "**/.continue/**", "**/.kiro/**", "**/.junie/**",
             "**/.amazonq/**", "**/.augment/**", "**/.goosehints", "**/.crush.json",

@@ -7,6 +7,7 @@ from itertools import count
 from tests.conftest import World
 from tests.support.race.workspace import Workspace
 
+from waggle.clients import get_client
 from waggle.log.entry import Agent
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import Check
@@ -15,7 +16,6 @@ from waggle.state.costs import rank_agents_by_price
 from waggle.state.runs import RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import TaskAdd
 from waggle.workqueue.scheduling.budget import (
-    ASSUMED_MICROUSD_PER_TOKEN,
     compute_budget_use,
     describe_unlimited_agents,
 )
@@ -53,7 +53,7 @@ def test_run_that_is_cut_short_counts_once_against_the_budget(world: World) -> N
     task = add_task(space, "parser")
     space.append(Draft(body=RunPlan(task=task, slot=900, name="claude", command="claude")), ANN)
     space.append(Draft(body=RunUsage(task=task, slot=900, tokens=2000)), ANN)
-    assert get_budget_use(space, 0) == 2000 * ASSUMED_MICROUSD_PER_TOKEN
+    assert get_budget_use(space, 0) == 2000 * get_client("claude").assumed_microusd_per_token
     record_run(space, task, "claude", 1, passed=True)  # 1000 tokens
     assert get_budget_use(space, 0) == 3_000_000
     usage = RunUsage(task=task, slot=900, tokens=2500, cost_microusd=500_000)

@@ -17,15 +17,16 @@ from tests.conftest import git
 from tests.support.race.workspace import Workspace
 
 from waggle.cli import click_app
+from waggle.clients import SETUP_PRESETS
 from waggle.commands import operation
 from waggle.errors import WaggleError
-from waggle.onboarding.installer import PRESETS, find_presets, plan_edits
+from waggle.onboarding.installer import plan_edits
 from waggle.onboarding.jsonc import JsonEntry
 from waggle.onboarding.managed_blocks import ManagedBlock, MarkedLines, UnsafeEditError
 from waggle.onboarding.skill import SECTION, SKILL
 
-ENTRY = PRESETS["claude"].server_entry
-TABLE = PRESETS["codex"].server_entry
+ENTRY = SETUP_PRESETS["claude"].server_entry
+TABLE = SETUP_PRESETS["codex"].server_entry
 
 
 def add_part(part: ManagedBlock, text: str | None) -> str:
@@ -99,9 +100,9 @@ def test_adding_entry_only_inserts_characters(text: str) -> None:
     assert all(char in rest for char in text)
 
 
-@given(st.sampled_from([name for name in PRESETS if name != "codex"]), json_documents())
+@given(st.sampled_from([name for name in SETUP_PRESETS if name != "codex"]), json_documents())
 def test_entries_of_two_agents_in_one_file_are_independent(name: str, text: str) -> None:
-    other = PRESETS[name].server_entry
+    other = SETUP_PRESETS[name].server_entry
     assume(other != ENTRY)
     try:
         both = add_part(other, add_part(ENTRY, text))
@@ -114,7 +115,7 @@ def test_entries_of_two_agents_in_one_file_are_independent(name: str, text: str)
 
 @pytest.mark.parametrize("eol", ["\n", "\r\n"])
 def test_file_created_by_waggle_is_deleted_on_removal(eol: str) -> None:
-    for preset in PRESETS.values():
+    for preset in SETUP_PRESETS.values():
         for part in (preset.server_entry, SECTION, SKILL):
             assert part.remove(add_part(part, None).replace("\n", eol)).text is None
 
@@ -284,7 +285,7 @@ def test_configured_server_command_exists() -> None:
 
 # --- the command -------------------------------------------------------------------------------
 
-ALL = [word for name in PRESETS for word in ("--agent", name)]
+ALL = [word for name in SETUP_PRESETS for word in ("--agent", name)]
 
 
 def read_all_files(top: Path) -> dict[str, bytes]:
@@ -444,7 +445,7 @@ def test_unwritable_directory_gives_clear_error(workspace: Workspace) -> None:
 
 def test_concurrently_changed_file_is_not_overwritten(workspace: Workspace) -> None:
     path = workspace.repo_root / ".mcp.json"
-    planned = plan_edits(str(workspace.repo_root), find_presets(["claude"]), remove=False)
+    planned = plan_edits(str(workspace.repo_root), ["claude"], SETUP_PRESETS, remove=False)
     path.write_text("{}")
     with pytest.raises(WaggleError) as caught:
         planned.apply()

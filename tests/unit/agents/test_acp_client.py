@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.support.agents.output import FORMATS
 
-from waggle.agents.clients.acp import build_acp_command
-from waggle.agents.clients.transcript_parser import TranscriptReader
+from waggle.agents.acp import build_acp_command
+from waggle.clients.output.transcript_parser import TranscriptReader
 
 AGENT = """
 import json, sys
@@ -44,7 +45,7 @@ def run_turn(
     agent = [sys.executable, "-I", "-S", "-c", AGENT, json.dumps(script)]
     argv = build_acp_command(agent, sandboxed=True, allowed_commands=(), session=session)
     done = subprocess.run(argv, cwd=directory, input=b"go", capture_output=True, check=False)
-    reader = TranscriptReader("acp", lambda: datetime.fromtimestamp(0, UTC))
+    reader = TranscriptReader(FORMATS["acp"], lambda: datetime.fromtimestamp(0, UTC))
     reader.feed(done.stdout)
     reader.finish(done.returncode)
     requests = (directory / "requests").read_text().splitlines()

@@ -56,7 +56,7 @@ async def run_agent(args: argparse.Namespace, prompt: str) -> int:
     permissions = Permissions(
         allow_all=args.free, allowed_commands=args.allow, allowed_prefixes=args.allow_prefix
     )
-    agent = Connection(process, permissions)
+    agent = Connection(process, permissions, [quirk.split(":", 2) for quirk in args.quirk])
     stderr_task = asyncio.create_task(_forward_stderr(process))
     reader_task = asyncio.create_task(agent.read_messages())
     turn_task = asyncio.create_task(run_turn(agent, args.session, prompt))
@@ -130,6 +130,15 @@ def main() -> None:
     )
     parser.add_argument(
         "--allow-prefix", action="append", default=[], help="the same, with any further arguments"
+    )
+    parser.add_argument(
+        "--quirk",
+        action="append",
+        default=[],
+        metavar="NAME:KIND:VALUE",
+        help="how an agent whose name contains NAME departs from the protocol. error-reply: it "
+        "sends its errors as a message in one chunk that matches VALUE; command-in-title: it "
+        "reports a command only as a title; last-step-usage: it counts only its last step",
     )
     parser.add_argument("--session", help="resume this conversation")
     parser.add_argument("command", nargs="+")

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import json
 import re
+from collections.abc import Sequence
 from typing import Any
 
 from .protocol import (
@@ -31,24 +32,21 @@ CALLS_MAX = 256
 """The number of tool calls that are tracked at a time."""
 _AGENT_NOTICE = re.compile(r"\**(Warning|Info):\** \w+ \w+")
 """Matches notices that an agent inserts between its model's messages."""
-_ERROR_REPLIES = {
-    "codex": r"You.ve hit your usage limit|Quota exceeded\. |Selected model is at capacity"
-    r"|stream disconnected before completion|unexpected status \d{3}|exceeded retry limit",
-    "copilot": r"Error: (\d{3} |Authentication failed|Failed to get response|You.ve (hit|reached))",
-}
-"""Two agents send their own errors as a message, in a single chunk, and then end the turn normally.
-
-No other message is ever taken for an error.
-"""
 
 
 class Connection:
     """A JSON-RPC connection to one agent."""
 
-    def __init__(self, process: asyncio.subprocess.Process, permissions: Permissions) -> None:
+    def __init__(
+        self,
+        process: asyncio.subprocess.Process,
+        permissions: Permissions,
+        quirks: Sequence[Sequence[str]],
+    ) -> None:
         self.process = process
         self.permissions = permissions
         self.agent = ""
+        self._quirks = quirks
         self.session = ""
         self.is_replaying = True
         """Whether incoming updates replay an earlier conversation."""
@@ -65,6 +63,13 @@ class Connection:
         self._pending: dict[int, asyncio.Future[Any]] = {}
         self._last_request_id = 0
         self._is_closed = False
+
+    def find_quirk(self, kind: str) -> str:
+        """Return the value of the `--quirk` of this `kind` that applies to the agent, or ""."""
+        name = self.agent.lower()
+        return next(
+            (value for part, key, value in self._quirks if key == kind and part in name), ""
+        )
 
     # --- Outgoing messages -----------------------------------------------------------------------
 
@@ -148,7 +153,9 @@ class Connection:
     def _decide_permission(self, update: Fields, params: object) -> Fields:
         call = self._track_tool_call(update)
         call.emit_once(self.permissions.repo_root, force=True)
-        is_allowed = self.permissions.is_allowed(call, self.agent)
+        is_allowed = self.permissions.is_allowed(
+            call, uses_title=bool(self.find_quirk("command-in-title"))
+        )
         # Prefer "once": some agents save "always" to the user's settings.
         preferred_kinds = (
             ("allow_once", "allow_always") if is_allowed else ("reject_once", "reject_always")
@@ -209,12 +216,11 @@ class Connection:
             emit_event(type="responds")
 
     def pop_error_reply(self) -> str | None:
-        """Remove and return the turn's last message if it is one of the _ERROR_REPLIES."""
+        """Remove and return the turn's last message if it is the agent's own error."""
         chunk = self._message[0].strip() if len(self._message) == 1 else ""
-        for name, pattern in _ERROR_REPLIES.items():
-            if name in self.agent.lower() and re.match(pattern, chunk):
-                self._message, self._message_chars = [], 0
-                return chunk[:TEXT_CHARS_MAX]
+        if re.match(self.find_quirk("error-reply") or "(?!)", chunk):
+            self._message, self._message_chars = [], 0
+            return chunk[:TEXT_CHARS_MAX]
         return None
 
     def _buffer_message_chunk(self, chunk: str) -> None:

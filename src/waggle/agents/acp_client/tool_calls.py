@@ -16,8 +16,6 @@ from .protocol import (
     get_text,
 )
 
-_COMMAND_IN_TITLE = frozenset({"gemini-cli"})
-"""Agents that report a command only in the title of its tool call."""
 _PATH_FIELDS = ("file_path", "filePath", "absolute_path", "path", "fileName")
 _CD_PREFIX = re.compile(r"""cd (?:(['"])(?P<quoted>[\w./ -]+)\1|(?P<plain>[\w./-]+)) && """)
 """Matches the `cd DIRECTORY &&` with which agents often start a command."""
@@ -84,11 +82,11 @@ class Permissions:
             directory = os.path.dirname(directory)
         self.repo_root = directory if directory != os.path.dirname(directory) else cwd
 
-    def is_allowed(self, call: ToolCall, agent: str) -> bool:
+    def is_allowed(self, call: ToolCall, *, uses_title: bool = False) -> bool:
         if self.allow_all:
             return True
         if call.kind == "execute":
-            is_titled = agent in _COMMAND_IN_TITLE and not call.has_input
+            is_titled = uses_title and not call.has_input
             command = (call.title if is_titled else call.command).strip()
             cd_match = _CD_PREFIX.match(command)
             if cd_match and self._is_in_worktree(cd_match["quoted"] or cd_match["plain"]):

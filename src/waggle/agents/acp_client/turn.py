@@ -22,8 +22,6 @@ PROTOCOL_VERSION = 1
 SANDBOXED_MODES = ("bypassPermissions", "agent-full-access", "full-access", "yolo")
 EDIT_ONLY_MODES = ("acceptEdits", "autoEdit", "auto-edit", "agent")
 """Agents' names for the mode that allows everything, and for the one that allows only edits."""
-_LAST_STEP_USAGE_ONLY = frozenset({"OpenCode"})
-"""Agents that report the token usage of their last step instead of the whole turn."""
 
 
 async def _request_with_auth(
@@ -168,7 +166,7 @@ async def run_turn(agent: Connection, session: str | None, prompt: str) -> dict[
     agent.is_replaying = False
     content = [{"type": "text", "text": prompt}]
     response = await agent.send_request("session/prompt", sessionId=agent.session, prompt=content)
-    if agent.agent not in _LAST_STEP_USAGE_ONLY:
+    if not agent.find_quirk("last-step-usage"):
         agent.tokens = (
             int(coerce_count_or_price(get_field(response, "usage", "totalTokens"))) or agent.tokens
         )

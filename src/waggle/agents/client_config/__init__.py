@@ -1,6 +1,6 @@
 """The user's configuration of a client, and how it reaches that client's sandbox.
 
-homes       where each client keeps its settings and login
+homes       where variables move the clients' settings and logins
 references  the files and variables that settings, instructions and scripts refer to
 cloud       the credentials of AWS, Google Cloud and Azure
 discovery   collects what one client needs, and what it does not get

@@ -15,17 +15,17 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from waggle.agents.client_config import cloud, references
-from waggle.agents.client_config.homes import CLIENT_HOMES, resolve_user_path
+from waggle.agents.client_config.homes import resolve_user_path
+from waggle.clients import CLIENTS, get_client
+from waggle.clients.files import ClientConfig
 from waggle.sandbox import host_tools
 
 DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
 """A larger settings file is passed on, but not searched for references."""
 SCRIPT_BYTES_MAX = 256 * 1024
 """A larger program is a binary or a bundle, and is not searched for references."""
-HELPER_KEYS = ("apiKeyHelper", "awsCredentialExport", "otelHeadersHelper", "proxyAuthHelper")
-"""Claude Code's settings for commands that print a credential."""
 _COMMAND_KEYS = frozenset(
-    {*HELPER_KEYS, "command", "args", "cwd", "bash", "notify", "headersHelper", "awsAuthRefresh",
+    {"command", "args", "cwd", "bash", "notify", "headersHelper", "awsAuthRefresh",
      "gcpAuthRefresh", "discoveryCommand", "callCommand"}
 )  # fmt: skip
 _FILE_KEY = re.compile(
@@ -45,40 +45,6 @@ _PRIVATE_PATH = re.compile(
     r"|(credential|secret|token|auth|history)[^/]*$"
 )
 """Matches the paths that guard hooks protect. They are neither passed nor recommended."""
-
-
-class ClientConfig(Struct, kw_only=True):
-    """What a client gets in its sandbox, and what it does not get although it may need it."""
-
-    home_files: dict[str, str] = {}
-    """The host's path for each file or directory in the run's home. It may not exist."""
-    paths: set[str] = set()
-    """Further files and directories, which are visible read-only at their own paths."""
-    inherited: list[str] = []
-    """The instruction files in the directories above the project."""
-    project_files: set[str] = set()
-    """Files in the project that the run's checkout may lack, relative to its root."""
-    variables: set[str] = set()
-    """The names of variables that are passed even if they look like secrets."""
-    dotenv: dict[str, str] = {}
-    """The client's variables from a `.env` file that also holds other programs' secrets."""
-    environ: dict[str, str] = {}
-    """The user's variables together with those that the client's settings define."""
-    summary: str = ""
-    """All variables and settings, with one `NAME=VALUE` on each line. It contains secrets."""
-    helpers: dict[str, str] = {}
-    """The commands in the user's own settings that print a credential, by setting."""
-    base_urls: list[str] = []
-    """The addresses of model services in the user's own settings."""
-    withheld_paths: dict[str, str] = {}
-    """Paths that are not passed, each with the file that mentions it."""
-    withheld_variables: dict[str, str] = {}
-    problems: list[str] = []
-    """Further settings that do not apply in the sandbox, each as a complete message."""
-
-    def has_setting(self, pattern: str) -> bool:
-        """Return whether `pattern` matches the start of a line of `summary`."""
-        return re.search(f"^(?:{pattern})", self.summary, re.MULTILINE) is not None
 
 
 class ProjectSettings(Struct, frozen=True, kw_only=True):
@@ -106,7 +72,7 @@ class _Collector:
         self, client: str, home: str, environ: Mapping[str, str], project: ProjectSettings | None
     ) -> None:
         self.client = client
-        self.spec = CLIENT_HOMES[client]
+        self.spec = get_client(client).files
         self.home = home
         self.user_environ = environ
         self.project = project or ProjectSettings(root=os.devnull)
@@ -140,20 +106,14 @@ class _Collector:
             else:
                 config.withheld_variables.update(dict.fromkeys(names, source))
         self._add_files_named_by(self.spec.variable_prefix)
-        for selected in cloud.select_clouds(self.client, config.summary):
+        for selected in cloud.select_clouds(self.client, config):
             self._add_cloud(selected)
         while self._pending:
             path, is_trusted = self._pending.pop()
             follow = self._follow_instructions if path.endswith(".md") else self._follow_script
             follow(path, is_trusted=is_trusted)
         self._add_dotenv(dotenv_path, dotenv)
-        if config.has_setting("cli_auth_credentials_store=(keyring|auto)") and not os.path.exists(
-            self._resolve(".codex/auth.json")
-        ):
-            config.problems.append(
-                "codex keeps its login in the system keyring, which the sandbox cannot reach. Set "
-                '`cli_auth_credentials_store = "file"` in its config.toml and run `codex login`.'
-            )
+        self.spec.adjust_config(config)
         return config
 
     def _resolve(self, relative_path: str) -> str:
@@ -173,15 +133,13 @@ class _Collector:
         config, project = self.config, self.project
         for pattern in self.spec.settings:
             config.home_files.update(self._expand_glob(pattern))
-        if self.client == "claude" and self.user_environ.get("CLAUDE_CONFIG_DIR"):
-            config.home_files[".claude/.claude.json"] = config.home_files[".claude.json"]
         config.project_files.update(project.untracked)
         config.inherited = [
             path
             for directory in _list_parents(project.root)
             for name in self.spec.project_files
             if name.endswith(".md")
-            and self.client in {"claude", "gemini"}
+            and self.spec.inherits_instructions
             and os.path.isfile(path := os.path.join(directory, name))
         ]
         config.paths.update(config.inherited)
@@ -211,15 +169,7 @@ class _Collector:
             document = references.parse_settings(source, text)
         except ValueError:  # the client reports its own invalid files
             return
-        if source.endswith("/.claude.json") and isinstance(document, dict):
-            # The rest is the client's state, and the settings of other projects.
-            projects = document.get("projects")
-            own = projects.get(self.project.root) if isinstance(projects, dict) else None
-            document = [
-                {key: part.get(key) for key in ("mcpServers", "enabledMcpjsonServers")}
-                for part in (document, own)
-                if isinstance(part, dict)
-            ]
+        document = self.spec.select_settings(source, document, self.project.root)
         for keys, value in references.iter_settings(document):
             is_rule = keys[0] == "permissions" and keys[-1] not in _DIRECTORY_KEYS
             if is_rule or (source in self._tracked and "Mcp" in keys[0]):
@@ -227,7 +177,9 @@ class _Collector:
             self._settings.append((source, (keys, value)))
             if keys[:-1] == ("env",) and source not in self._tracked:
                 self.config.environ[keys[-1]] = value
-            elif keys[0] in HELPER_KEYS and source == self._resolve(".claude/settings.json"):
+            elif keys[0] in self.spec.helper_keys and source == self._resolve(
+                self.spec.main_settings
+            ):
                 self.config.helpers[keys[0]] = value
 
     def _load_arguments(self, argv: Sequence[str]) -> None:
@@ -245,11 +197,11 @@ class _Collector:
                 self._settings.append((source, (tuple(match[1].split(".")), match[2].strip("\"'"))))
 
     def _find_nearest_dotenv(self) -> str:
-        """Return the `.env` file that Gemini CLI or Qwen Code loads, or ""."""
+        """Return the `.env` file that the client loads, or ""."""
         directories = (self.project.root, *_list_parents(self.project.root), self.home)
         paths = (
             os.path.join(directory, name)
-            for directory in (directories if self.client in {"gemini", "qwen"} else ())
+            for directory in (directories if self.spec.dotenv_pattern else ())
             for name in (f".{self.client}/.env", ".env")
         )
         return next(filter(os.path.isfile, paths), "")
@@ -257,8 +209,7 @@ class _Collector:
     def _add_dotenv(self, path: str, variables: Mapping[str, str]) -> None:
         """Pass the client's part of a `.env` file that it shares with other programs."""
         config = self.config
-        providers = "GOOGLE_" if self.client == "gemini" else "OPENAI_|DASHSCOPE_"
-        pattern = f"{self.spec.variable_prefix}|{providers}|(?i:(https?|no)_proxy$)"
+        pattern = f"{self.spec.variable_prefix}|{self.spec.dotenv_pattern}|(?i:(https?|no)_proxy$)"
         config.dotenv = {
             name: value
             for name, value in variables.items()
@@ -273,8 +224,8 @@ class _Collector:
 
     def _find_paths(self, text: str, *directories: str) -> list[str]:
         """Return the existing paths in `text`. Relative ones are looked up in `directories`."""
-        root = self.project.root
-        environ = {"CLAUDE_PROJECT_DIR": root, "GEMINI_PROJECT_DIR": root, **self.config.environ}
+        roots = {client.files.project_variable: self.project.root for client in CLIENTS}
+        environ = {**roots, **self.config.environ}
         words = references.find_words(references.expand_variables(text, environ))
         paths = [
             os.path.normpath(os.path.join(directory, word))
@@ -290,7 +241,7 @@ class _Collector:
         is_loaded = _FILE_KEY.fullmatch(keys[-1]) or "{file:" in value or "env" in keys[:-1]
         if self.config.helpers.get(keys[0]) == value:  # it runs outside the sandbox
             self.config.paths.update(filter(_is_code, self._find_paths(value)))
-        elif keys[-1] in _COMMAND_KEYS:
+        elif keys[-1] in _COMMAND_KEYS or keys[-1] in self.spec.helper_keys:
             self._follow_command(source, value, is_trusted=is_trusted)
         elif keys[-1] in _DIRECTORY_KEYS:
             for path in self._find_paths(value, self.project.root):
@@ -373,7 +324,7 @@ class _Collector:
                 target = os.path.normpath(os.path.join(directory, expanded))
                 if not os.path.isfile(target):
                     continue
-                # Importing from ~/.claude is the documented way to add personal instructions.
+                # Importing from the client's directory is how users add personal instructions.
                 is_personal = target.startswith(f"{self.client_dir}/") and target.endswith(".md")
                 if is_trusted or is_personal or self._is_in_project(target):
                     self._add_path(target, path)

@@ -9,22 +9,24 @@ from __future__ import annotations
 import os
 import stat
 
-from waggle.agents.client_config.discovery import ClientConfig
+from waggle.clients.base import Client
+from waggle.clients.files import ClientConfig
 from waggle.worktree import agent_home
 
 COPIED_BYTES_MAX = 2 * 1024 * 1024
 """A larger part of a settings directory, such as a plugin cache, is linked instead of copied."""
 COPIED_FILES_MAX = 200
-_WRITABLE_DIRS = frozenset({"plugins", "skills", "extensions", "opencode", "cache"})
-"""The directories in which clients create files when they start."""
+_WRITABLE_DIRS = frozenset({"plugins", "skills", "extensions", "cache"})
+"""The directories in which clients create files when they start, besides their own."""
 _WRITABLE_SUFFIXES = (".json", ".jsonc", ".toml", ".yml", ".env")
 
 
 class HomeInstaller:
     """Installs files in one run's home directory."""
 
-    def __init__(self, user_home: str, run_home: str, visible_home: str) -> None:
+    def __init__(self, client: Client, user_home: str, run_home: str, visible_home: str) -> None:
         """`visible_home` is the path at which the run's programs see `run_home`."""
+        self._client = client
         self._user_home = user_home
         self._run_home = run_home
         self._visible_home = visible_home
@@ -49,7 +51,10 @@ class HomeInstaller:
         if os.path.isdir(os.path.dirname(source)):  # the client must be able to write there
             agent_home.create_parent_dirs(self._run_home, relative_path)
         if os.path.isdir(source):
-            if is_moved and os.path.basename(relative_path) not in _WRITABLE_DIRS:
+            if is_moved and os.path.basename(relative_path) not in {
+                *_WRITABLE_DIRS,
+                self._client.name,
+            }:
                 self._link(relative_path, source)
             else:
                 for name in sorted(os.listdir(source)):
@@ -83,11 +88,7 @@ class HomeInstaller:
         except OSError as error:
             self.failures[source] = error.strerror or "it cannot be read"
             return
-        if relative_path == ".codex/config.toml":
-            # Codex skips a hook unless the user has trusted it under the path of its file.
-            old, new = os.path.realpath(os.path.dirname(source)), f"{self._visible_home}/.codex"
-            for name in ("hooks.json:", "config.toml:"):
-                data = data.replace(os.fsencode(f'"{old}/{name}'), os.fsencode(f'"{new}/{name}'))
+        data = self._client.files.rewrite_copy(relative_path, data, source, self._visible_home)
         agent_home.replace_file(self._run_home, relative_path, data, mode | 0o600)
         self._copied.add(relative_path)
 

@@ -25,9 +25,11 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.agents.client_config.homes import CLIENT_HOMES, KeyringLogin, Login, resolve_user_path
+from waggle.agents.client_config.homes import resolve_user_path
 from waggle.agents.logins import login_files, login_refresh
 from waggle.agents.logins.keychain import Keychain
+from waggle.clients import get_client
+from waggle.clients.files import KeyringLogin, Login
 from waggle.utils.files import fsync_descriptor
 from waggle.utils.process import run_process
 from waggle.worktree import agent_home
@@ -43,7 +45,7 @@ RETRY_MS = 30_000
 CLIENT_LEAD_S = 300
 """How long before an access token expires clients refresh it themselves."""
 HELPER_TTL_MS = 300_000
-"""How long Claude Code uses the output of a credential helper by default."""
+"""How long a client uses the output of a credential helper by default."""
 _REJECTED_MARKER = ".waggle-login-rejected"
 """The file in a run's home that says that the service rejected the run's access token."""
 _WAIT_S_MAX = 180.0
@@ -64,6 +66,7 @@ class _RunLogin(Struct, kw_only=True):
 class _HelperOutput(Struct, kw_only=True):
     command: str
     environ: Mapping[str, str]
+    ttl_ms: int
     renew_at_ms: int = 0
 
 
@@ -107,7 +110,7 @@ class LoginManager:
 
         `is_needed` is false if the client logs in another way, so that expiry does not matter.
         """
-        login = CLIENT_HOMES[client].login
+        login = get_client(client).files.login
         if login is None or os.path.realpath(home) == os.path.realpath(self.home):
             return
         with self._lock:
@@ -156,7 +159,7 @@ class LoginManager:
 
     def refresh_user_login(self, client: str) -> None:
         """Refresh the login if it is about to expire, for runs that use the user's own home."""
-        login = CLIENT_HOMES[client].login
+        login = get_client(client).files.login
         if login and self._has_refresher(login):
             lock_fd = self._refresh_or_take_turn(login)
             if lock_fd is not None:
@@ -231,18 +234,20 @@ class LoginManager:
                 return {}
         for command in keyring.commands:
             if token := self._read_command_output(command, self._environ).decode(errors="replace"):
-                wrapped = re.search(r'"accessToken": *"([^"]+)"', token)  # Gemini CLI stores JSON
+                wrapped = re.search(r'"accessToken": *"([^"]+)"', token)  # it may be in JSON
                 return {keyring.variables[0]: wrapped[1] if wrapped else token}
         return {}
 
     def install_helper_output(
-        self, home: str, path: str, command: str, environ: Mapping[str, str]
+        self, home: str, path: str, command: str, environ: Mapping[str, str], ttl: str = ""
     ) -> bool:
         """Keep the output of the user's `command` at `path` in `home`. Return whether it worked.
 
-        Such a command often asks a password manager, which no sandbox can reach.
+        Such a command often asks a password manager, which no sandbox can reach. `ttl` is the
+        user's setting for how many milliseconds the client uses the output.
         """
-        helper = _HelperOutput(command=command, environ=environ)
+        ttl_ms = int(ttl) if ttl.isdecimal() else HELPER_TTL_MS
+        helper = _HelperOutput(command=command, environ=environ, ttl_ms=ttl_ms)
         if not self._renew_helper_output(home, path, helper):
             return False
         with self._lock:
@@ -250,8 +255,7 @@ class LoginManager:
         return True
 
     def _renew_helper_output(self, home: str, path: str, helper: _HelperOutput) -> bool:
-        ttl = helper.environ.get("CLAUDE_CODE_API_KEY_HELPER_TTL_MS", "")
-        helper.renew_at_ms = self._now_ms() + (int(ttl) if ttl.isdecimal() else HELPER_TTL_MS) // 2
+        helper.renew_at_ms = self._now_ms() + helper.ttl_ms // 2
         output = self._read_command_output(("/bin/sh", "-c", helper.command), helper.environ)
         if output:
             with contextlib.suppress(OSError):  # the agent has put something in the way

@@ -12,8 +12,8 @@ import sys
 import unicodedata
 from collections.abc import Callable, Mapping
 
-from waggle.agents.client_config.homes import Login
 from waggle.agents.logins import login_files
+from waggle.clients.files import Login
 from waggle.utils.process import run_process
 
 LOOKUP_TIMEOUT_S = 60.0
@@ -46,8 +46,8 @@ class Keychain:
         return data
 
     def _get_service_name(self, login: Login) -> str:
-        """Return the item's name. Claude Code keeps one for each configuration directory."""
-        directory = self._environ.get("CLAUDE_CONFIG_DIR")
+        """Return the item's name. A client may keep one for each configuration directory."""
+        directory = self._environ.get(login.keychain_variable)
         if not directory:
             return login.keychain_service
         digest = hashlib.sha256(os.fsencode(unicodedata.normalize("NFC", directory))).hexdigest()

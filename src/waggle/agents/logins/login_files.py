@@ -9,10 +9,7 @@ from typing import Any
 
 import msgspec
 
-from waggle.agents.client_config.homes import Login
-
-CODEX_TOKEN_LIFETIME_MS = 8 * 24 * 3600 * 1000
-"""The age at which Codex refreshes a login whose access token states no expiry."""
+from waggle.clients.files import Login
 
 
 def strip_refresh_tokens(data: bytes) -> bytes:
@@ -47,7 +44,7 @@ def find_expiry_ms(login: Login, data: bytes) -> float | None:
     for refreshed_at in (value for value in values if isinstance(value, str)):
         with contextlib.suppress(ValueError):  # the client reports an invalid file
             refreshed_ms = datetime.fromisoformat(refreshed_at).timestamp() * 1000
-            expiries.append(refreshed_ms + CODEX_TOKEN_LIFETIME_MS)
+            expiries.append(refreshed_ms + login.lifetime_ms)
     token = _get_field(document, "tokens.access_token")
     with contextlib.suppress(ValueError, IndexError):  # it is not a JSON web token
         claims = _parse_json_object(base64.urlsafe_b64decode(f"{token}".split(".")[1] + "=="))

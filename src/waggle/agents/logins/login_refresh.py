@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 from collections.abc import Mapping
 
-from waggle.agents.client_config.homes import Refresher
+from waggle.clients.files import Refresher
 from waggle.utils.process import signal_process_group
 
 REFRESH_TIMEOUT_S = 60.0

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
 from waggle.agents.races import feedback, stop_requests
 from waggle.agents.races.race_status import (
@@ -465,7 +465,7 @@ def explain_crash(attempt: AttemptRunner) -> None:
         return
     sandbox = attempt.run_context.test_env.sandbox
     suspects = withheld.find_suspects(sandbox, "", read_last_lines(attempt.log_path))
-    is_passed = clients.build_api_key_filter(attempt.command)
+    is_passed = command_lines.build_api_key_filter(attempt.command)
     if causes := [
         item
         for item in suspects

@@ -10,7 +10,7 @@ import os
 import shlex
 from collections.abc import Mapping, Sequence
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent, format_writer
@@ -78,7 +78,7 @@ def create_race_task(
     Raises `invalid` for an invalid agent command, and `held` if the prompt may contain a secret.
     """
     for spec in agents:  # validate first, so that an invalid agent leaves no task behind
-        clients.resolve_agent_spec(spec)
+        command_lines.resolve_agent_spec(spec)
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
     if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
         plan_runs_and_claim_task(space, task.id, agents, by)
@@ -109,7 +109,7 @@ def build_next_run_plan(
     The agent is named after its command, with a number appended if that name is taken. Raises
     `invalid` for an invalid agent command.
     """
-    command = clients.resolve_agent_spec(spec)
+    command = command_lines.resolve_agent_spec(spec)
     slot_by_name = {
         run.name: run.slot for run in list_runs(space.refresh_view(), task, space.replica)
     }
@@ -121,7 +121,7 @@ def build_next_run_plan(
         task=task,
         slot=max(slot_by_name.values(), default=0) + 1,
         name=next(option for option in names if option not in slot_by_name),
-        command=clients.abbreviate_home(spec),
+        command=command_lines.abbreviate_home(spec),
         model=command.model,
         vendor=command.vendor,
     )
@@ -136,7 +136,7 @@ def anchor_command_paths(spec: str, repository: Repository, base: str, cwd: str)
 
     Raises `invalid` if the command needs a shell.
     """
-    line = clients.split_agent_spec(spec)[2]
+    line = command_lines.split_agent_spec(spec)[2]
     try:
         args = shlex.split(line)
     except ValueError:

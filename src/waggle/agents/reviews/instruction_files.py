@@ -6,6 +6,7 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
+from waggle.clients import CLIENTS
 from waggle.git.locate import Repository
 from waggle.testrunner.checkout import read_tree_entries
 from waggle.utils.globs import filter_protected_paths
@@ -19,8 +20,8 @@ _GLOBS = (
         if "coding agents" in kind.description
         for glob in kind.globs
     ),
-    "**/.env",  # Gemini CLI and Aider load it, and it can name another model server
-    "**/.aider*",
+    "**/.env",  # some clients load it, and it can name another model server
+    *(f"**/{client.files.artifact_prefix}*" for client in CLIENTS if client.files.artifact_prefix),
 )
 _IMPORT = re.compile(r"(?<![\w`])@([\w./-]*\w)")
 _SETTINGS_SUFFIXES = (".json", ".jsonc", ".toml", ".yml", ".yaml")

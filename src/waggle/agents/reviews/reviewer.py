@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.reports import truncate_middle
@@ -91,8 +91,8 @@ def choose_reviewer(author: str, agents: Sequence[str]) -> str | None:
     Another vendor is preferred, then another model. A plain command line is never chosen, because
     it may not understand the request.
     """
-    writer = clients.resolve_agent_spec(author)
-    commands = {spec: clients.resolve_agent_spec(spec) for spec in agents}
+    writer = command_lines.resolve_agent_spec(author)
+    commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
     return min(
         (spec for spec, command in commands.items() if command.output_format is not None),
         key=lambda spec: (
@@ -147,7 +147,7 @@ async def review_candidate(
     )
     if scan_text(reason, location="review"):  # it would get the vote quarantined
         reason = "(its reason may hold a secret and was dropped)"
-    reason = truncate_middle(clients.abbreviate_home(reason), REASON_CHARS_MAX)
+    reason = truncate_middle(command_lines.abbreviate_home(reason), REASON_CHARS_MAX)
     return ReviewerVote(rejects=rejects, by=by, reason=reason)
 
 

@@ -4,6 +4,7 @@ attempt           runs one agent
 run_context       the settings and resources that attempts share
 checkpointer      takes checkpoints during a run and a final one at its end
 conversation      resumes its conversation and follows its output
+session_files      what a client writes only to its home directory
 sessions          saves their conversations so that they can be resumed
 launcher          builds an agent's command line and environment
 client_sandbox    starts one in a sandbox with those settings

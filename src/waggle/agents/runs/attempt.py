@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from waggle.agents.clients import clients, final_message
+from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
 from waggle.agents.runs import reports, sessions, uncaptured_files
 from waggle.agents.runs.change_warnings import format_paths, iter_change_warnings
@@ -30,6 +30,7 @@ from waggle.agents.runs.submission import (
     format_exit_status,
     format_unfinished_reason,
 )
+from waggle.clients.output import final_message
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.log.entry import Agent
@@ -103,7 +104,7 @@ class AttemptRunner:
         self.pid_file = os.path.join(log_dir, f"{run.label}.process")
         self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
         self._denied = DeniedHosts(log_dir, run, lambda text: self._emit("warning", message=text))
-        self.command = clients.resolve_logged_spec(run.command)
+        self.command = command_lines.resolve_logged_spec(run.command)
         self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
         sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(
@@ -528,7 +529,7 @@ class AttemptRunner:
             exit=process_end.exit if process_end else None,
             duration_ms=process_end.duration_ms if process_end else 0,
             candidate=candidate,
-            note=clients.abbreviate_home(note)[:NOTE_CHARS_MAX],
+            note=command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX],
             until=summary.error.until_ms if summary.error else None,
             tokens=self.conversation.tokens,
             cost_microusd=self.conversation.cost_microusd,

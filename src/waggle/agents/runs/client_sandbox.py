@@ -10,17 +10,19 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.agents import command_lines
 from waggle.agents.client_config import references
 from waggle.agents.client_config.discovery import (
-    ClientConfig,
+    DOCUMENT_BYTES_MAX,
     ProjectSettings,
     discover_client_config,
 )
-from waggle.agents.client_config.homes import CLIENT_HOMES, ClientHome, redirect_config_dir_env_vars
+from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import HomeInstaller
-from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
-from waggle.agents.clients import clients
+from waggle.agents.client_config.model_hosts import find_model_hosts
 from waggle.agents.logins.credentials import LoginManager
+from waggle.clients import get_client
+from waggle.clients.files import ClientConfig
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
@@ -34,7 +36,6 @@ from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
 _GH_LOGINS = ".config/gh/hosts.yml"
-_CLAUDE_SETTINGS = ".claude/settings.json"
 
 
 def create_login_manager(test_env: TestEnvironment) -> LoginManager:
@@ -46,7 +47,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
     logins: LoginManager,
     tree: Worktree,
-    command: clients.AgentCommand,
+    command: command_lines.AgentCommand,
     argv: Sequence[str],
     *,
     variables: Mapping[str, str],
@@ -61,9 +62,10 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     `logins.sync_and_untrack_home` and close `gateway`.
     """
     sandbox, root = test_env.sandbox, test_env.repository.work_tree
-    client, environ = clients.find_configured_client(command), dict(test_env.environ)
+    client, environ = command_lines.find_configured_client(command), dict(test_env.environ)
     visible_home = sandbox.get_home_dir(tree)
-    config, installer = ClientConfig(), HomeInstaller(test_env.home, tree.home, visible_home)
+    spec = get_client(client)
+    config, installer = ClientConfig(), HomeInstaller(spec, test_env.home, tree.home, visible_home)
     if client is not None:
         project = _list_project_files(test_env.repository, client)
         config = discover_client_config(client, argv, test_env.home, environ, project)
@@ -76,7 +78,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
         )
     if sandbox.capabilities.has_own_home:
         environ = redirect_config_dir_env_vars(environ, visible_home)
-    is_provider_key = clients.build_api_key_filter(command)
+    is_provider_key = command_lines.build_api_key_filter(command)
     exposed_paths = [*(find_paths_in_argv(argv, root) if root else ()), *installer.exposed_paths]
     if root and not sandbox.capabilities.keeps_repository_path:
         _copy_project_files(root, tree, _list_project_paths(root, find_paths_in_argv(argv, root)))
@@ -86,8 +88,8 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
             model_hosts = find_model_hosts(client, config, argv, environ, is_provider_key)
             configured_env = {**environ, **config.environ, **variables}
             sandbox = gateway.open(sandbox, tree, configured_env, model_hosts)
-            _remove_proxy_from_claude_settings(tree.home)
-            argv = disable_catalog_download(client if command.preset else None, config, argv)
+            _remove_proxy_from_settings(tree.home, spec.files.main_settings)
+            argv = spec.adapt_to_allow_list(config, argv) if command.preset else argv
         start = sandbox.wrap_command(
             tree,
             argv,
@@ -138,24 +140,28 @@ def _install_settings_and_login(
 
 def _list_home_files(client: str | None, home: str) -> list[str]:
     """Return the paths in `home` that may hold the credentials of `client`."""
-    spec = CLIENT_HOMES.get(client or "", ClientHome())
+    spec = get_client(client).files
     names = (*spec.settings, *([spec.login.relative_path] if spec.login else ()))
     return [os.path.join(home, name) for name in names]
 
 
-def _remove_proxy_from_claude_settings(home: str) -> None:
-    """Remove the user's proxy from a run's settings, where it would override the allow-list's."""
-    data = agent_home.read_file_start(home, _CLAUDE_SETTINGS, 2**26) or b""
+def _read_settings(home: str, path: str) -> dict[str, object]:
+    """Return a JSON settings file in a run's `home`, or nothing if it is missing or invalid."""
+    data = agent_home.read_file_start(home, path, DOCUMENT_BYTES_MAX) if path else None
     try:
-        settings = references.parse_settings(_CLAUDE_SETTINGS, data.decode("utf-8-sig", "replace"))
+        settings = references.parse_settings(path, (data or b"").decode("utf-8-sig", "replace"))
     except ValueError:  # the client reports its own invalid files
-        return
-    env = settings.get("env") if isinstance(settings, dict) else None
-    if isinstance(env, dict) and (names := list(filter(is_proxy_variable, env))):
-        for name in names:
-            del env[name]
-        data = json.dumps(settings, indent=2).encode()
-        agent_home.replace_file(home, _CLAUDE_SETTINGS, data, 0o600)
+        return {}
+    return settings if isinstance(settings, dict) else {}
+
+
+def _remove_proxy_from_settings(home: str, path: str) -> None:
+    """Remove the user's proxy from a run's settings, where it would override the allow-list's."""
+    settings = _read_settings(home, path)
+    env = settings.get("env")
+    if isinstance(env, dict) and any(map(is_proxy_variable, env)):
+        settings["env"] = {name: env[name] for name in env if not is_proxy_variable(name)}
+        agent_home.replace_file(home, path, json.dumps(settings, indent=2).encode(), 0o600)
 
 
 def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
@@ -167,14 +173,17 @@ def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
 
 def list_untracked_settings(repository: Repository, specs: Sequence[str]) -> set[str]:
     """Return the untracked files that the clients among the agents `specs` get a copy of."""
-    names = {clients.find_configured_client(clients.resolve_agent_spec(spec)) for spec in specs}
+    names = {
+        command_lines.find_configured_client(command_lines.resolve_agent_spec(spec))
+        for spec in specs
+    }
     projects = (_list_project_files(repository, name) for name in names if name)
     return {path for project in projects if project for path in project.untracked}
 
 
 def _list_project_files(repository: Repository, client: str) -> ProjectSettings | None:
     """Return the settings of `client` in the user's checkout."""
-    globs = CLIENT_HOMES[client].project_files
+    globs = get_client(client).files.project_files
     if repository.work_tree is None:
         return None
     git = Git(repository.git_dir, repository.work_tree)
@@ -222,21 +231,20 @@ def _install_credentials(
     logins: LoginManager, client: str, config: ClientConfig, home: str, visible_home: str
 ) -> None:
     """Install the client's login in the run's `home`."""
-    spec, replacements = CLIENT_HOMES[client], {}
+    spec, replacements = get_client(client).files, {}
+    ttl = config.environ.get(spec.helper_ttl_variable, "")
     for key, helper in config.helpers.items():
-        path = f".claude/{key}.output"
-        if logins.install_helper_output(home, path, helper, config.environ):
+        path = f"{os.path.dirname(spec.main_settings)}/{key}.output"
+        if logins.install_helper_output(home, path, helper, config.environ, ttl):
             replacements[key] = shlex.join(("cat", os.path.join(visible_home, path)))
         else:
             config.problems.append(
                 f"{client} may have no credential, because its {key} failed outside the sandbox. "
                 "Run that command in your shell to see why."
             )
-    if replacements and (data := agent_home.read_file_start(home, _CLAUDE_SETTINGS, 2**26)):
-        settings = references.parse_settings(_CLAUDE_SETTINGS, data.decode("utf-8-sig", "replace"))
-        if isinstance(settings, dict):
-            data = json.dumps({**settings, **replacements}, indent=2).encode()
-            agent_home.replace_file(home, _CLAUDE_SETTINGS, data, 0o600)
+    if replacements and (settings := _read_settings(home, spec.main_settings)):
+        data = json.dumps({**settings, **replacements}, indent=2).encode()
+        agent_home.replace_file(home, spec.main_settings, data, 0o600)
     is_bypassed = spec.login is not None and config.has_setting(spec.login.bypass)
     logins.install_login(client, home, is_needed=not is_bypassed)
 
@@ -248,7 +256,7 @@ def _read_keyring_login(
 
     With `skips_gh`, the client cannot fall back on the login of `gh`, which can write to the forge.
     """
-    keyring = CLIENT_HOMES[client].keyring
+    keyring = get_client(client).files.keyring
     if keyring is not None and skips_gh:
         keyring = replace(
             keyring,

@@ -10,12 +10,12 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from waggle.agents.clients.client_errors import ClientFailure
-from waggle.agents.clients.clients import AgentCommand
-from waggle.agents.clients.self_reported_tests import PassCountReader
-from waggle.agents.clients.session_files import recover_unreported_usage, supplement_summary
-from waggle.agents.clients.transcript_parser import TranscriptSummary
+from waggle.agents.command_lines import AgentCommand
+from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
+from waggle.clients import get_client
+from waggle.clients.output.client_errors import ClientFailure
+from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.sandbox import capped_log, process
@@ -47,7 +47,6 @@ class Conversation:
         self._run = run
         self._by = by
         self._command = command
-        self._output_format = command.output_format
         self._log_path = log_path
         self._earlier = earlier
         self.reader = self._create_reader(TranscriptSummary())
@@ -79,7 +78,7 @@ class Conversation:
         if not restart:
             self.reader = self.build_reader_from_log()
             self.reader.has_final_usage = False  # any of its earlier starts may have been killed
-            recover_unreported_usage(self.reader, tree.home)
+            read_session_files(self.reader, self._command.client, tree.home)
         before, usage = self.reader.summary, self.reader.usage
         self.session_id = None if restart else before.session
         if self.session_id is None:
@@ -94,7 +93,7 @@ class Conversation:
         self.reader.directories.insert(0, tree.tree)  # only some sandboxes move it to the original
         return earlier.message if earlier is not None and self.session_id else prompt
 
-    def build_reader_from_log(self) -> PassCountReader:
+    def build_reader_from_log(self) -> TranscriptReader:
         """Return a reader that has read what this run printed before it was paused or killed."""
         reader, earlier = self._create_reader(TranscriptSummary()), self._earlier
         if os.path.exists(self._log_path):
@@ -110,13 +109,13 @@ class Conversation:
     def finish(self, exit_status: int, home: str) -> TranscriptSummary:
         """Return the summary after the client has exited. `home` is its home directory."""
         self.reader.finish(exit_status)
-        recover_unreported_usage(self.reader, home)
-        self.reader.summary = supplement_summary(self.reader.summary, self._command.client, home)
+        read_session_files(self.reader, self._command.client, home)
         return self.reader.summary
 
     def _log_usage(self) -> bool:
         """Log the run's usage if it has changed, so that it counts even if the run never ends."""
-        prices_only_totals = self._output_format == "claude"
+        client = get_client(self._command.client)
+        prices_only_totals = client.assumed_microusd_per_token and not self._command.acp
         body = replace(
             self._logged_usage,
             tokens=self.tokens or None,
@@ -183,7 +182,7 @@ class Conversation:
                         await exited.wait()
         if stop_reason is not None:  # whatever the client printed while it was being stopped
             self.reader.record_error(stop_reason.message, stop_reason.kind, stop_reason.until_ms)
-        await asyncio.to_thread(recover_unreported_usage, self.reader, home)
+        await asyncio.to_thread(read_session_files, self.reader, self._command.client, home)
         self._log_usage()
 
     def _explain_silence(self, silence_s: float) -> ClientFailure:
@@ -196,15 +195,18 @@ class Conversation:
 
     def _is_waiting_for_model(self) -> bool:
         """Return whether the client is known to have no response from its model, or an error."""
-        # A command line such as `claude -p` prints nothing while it works.
+        # A client with the user's own arguments may print nothing while it works.
         reports_progress = self._command.preset or self._command.acp or self.reader.has_events
         has_response = self.reader.has_model_replied and self.reader.summary.error is None
         return reports_progress and not has_response
 
-    def _create_reader(self, previous: TranscriptSummary) -> PassCountReader:
+    def _create_reader(self, previous: TranscriptSummary) -> TranscriptReader:
         repo_root = self._space.repository.work_tree or ""
-        return PassCountReader(
-            self._output_format, self._get_local_time, directory=repo_root, previous=previous
+        return TranscriptReader(
+            self._command.output_format,
+            self._get_local_time,
+            directory=repo_root,
+            previous=previous,
         )
 
     def _get_local_time(self) -> datetime:

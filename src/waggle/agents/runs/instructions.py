@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.agents.clients import clients
-from waggle.agents.clients.final_message import COMMIT_MARKER, QUESTION_MARKER
+from waggle.agents import command_lines
+from waggle.clients.output.final_message import COMMIT_MARKER, QUESTION_MARKER
 from waggle.sandbox.service_spec import Services
 
 
@@ -16,7 +16,7 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
     The final message is the recommended channel because every client can write it, whereas an
     unsandboxed client may not commit or write outside its directory.
     """
-    if clients.resolve_agent_spec(spec).output_format is None:
+    if command_lines.resolve_agent_spec(spec).output_format is None:
         return ""
     commands = " and ".join(f"`{command}`" for command in tests)
     rules = [
@@ -34,7 +34,7 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
 
 
-def describe_services(command: clients.AgentCommand, services: Services | None) -> str:
+def describe_services(command: command_lines.AgentCommand, services: Services | None) -> str:
     """Return the text that tells a client about its `services`, each time that it starts."""
     if command.output_format is None or services is None:
         return ""

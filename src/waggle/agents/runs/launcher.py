@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs.client_sandbox import wrap_client_command
 from waggle.agents.runs.instructions import describe_services
@@ -32,7 +32,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     test_env: TestEnvironment,
     logins: LoginManager,
     tree: Worktree,
-    command: clients.AgentCommand,
+    command: command_lines.AgentCommand,
     task: Task,
     *,
     prompt: str,
@@ -46,7 +46,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
         directory = ""  # the user was in a directory that git does not track
-    launch = clients.build_launch(
+    launch = command_lines.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
         prompt + describe_services(command, test_env.sandbox.policy.services),
         sandboxed=test_env.sandbox.capabilities.runs_unattended,

@@ -11,11 +11,15 @@ from datetime import UTC, datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
-from waggle.agents.clients.session_files import recover_unreported_usage, supplement_summary
-from waggle.agents.clients.transcript_parser import TranscriptReader, TranscriptSummary
+from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
+from waggle.agents.runs.session_files import read_session_files
+from waggle.clients.output.transcript_parser import (
+    OutputFormat,
+    TranscriptReader,
+    TranscriptSummary,
+)
 from waggle.sandbox import process
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
@@ -37,7 +41,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
 
     spec: str
     """The agent as the user specified it."""
-    command: clients.AgentCommand
+    command: command_lines.AgentCommand
     summary: TranscriptSummary
     process_end: ProcessEnd
     text: str
@@ -51,7 +55,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
         """Return the log entry for this query's cost. `name` is the agent's role."""
         return AskEnd(
-            command=clients.abbreviate_home(self.spec),
+            command=command_lines.abbreviate_home(self.spec),
             name=name,
             task=task,
             tokens=self.summary.tokens,
@@ -62,8 +66,8 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
 class _FullTranscriptReader(TranscriptReader):
     """A transcript reader that keeps all of a client's messages, not only the last one."""
 
-    def __init__(self, client: str | None) -> None:
-        super().__init__(client, lambda: datetime.fromtimestamp(0, UTC))
+    def __init__(self, output_format: OutputFormat | None) -> None:
+        super().__init__(output_format, lambda: datetime.fromtimestamp(0, UTC))
         self.messages: list[str] = []
 
     def record_message(self, message: object) -> str:
@@ -93,7 +97,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     counted. `on_warning` is told which of the client's settings do not apply, and which
     hosts it was denied.
     """
-    command = clients.resolve_agent_spec(spec)
+    command = command_lines.resolve_agent_spec(spec)
     tree = await runner.check_out_commit(test_env, directory, base)
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
@@ -145,11 +149,11 @@ def _build_start_and_stdin(
     logins: LoginManager,
     access: tuple[NetworkGateway, ServiceRun],
     tree: Worktree,
-    command: clients.AgentCommand,
+    command: command_lines.AgentCommand,
     prompt: str,
     run_label: str,
 ) -> tuple[ProgramStart, bytes]:
-    launch = clients.build_launch(
+    launch = command_lines.build_launch(
         command,
         prompt,
         sandboxed=test_env.sandbox.capabilities.runs_unattended,
@@ -173,7 +177,7 @@ def _build_start_and_stdin(
 def _read_answer(
     spec: str, tree: Worktree, log_path: str, process_end: ProcessEnd, answer_file: str | None
 ) -> ClientAnswer:
-    command = clients.resolve_agent_spec(spec)
+    command = command_lines.resolve_agent_spec(spec)
     file_content = (
         agent_home.read_file_start(tree.tree, answer_file, ANSWER_BYTES_MAX + 1)
         if answer_file
@@ -181,20 +185,19 @@ def _read_answer(
     )
     reader = _FullTranscriptReader(command.output_format)
     reader.replay_log(log_path)
+    reader.finish(process_end.exit)
+    read_session_files(reader, command.client, tree.home)
     if file_content is not None:
         content = file_content
-    elif reader.messages:  # Gemini CLI streams a sentence in pieces
-        separator = "" if command.output_format == "gemini" else "\n"
+    elif reader.messages:
+        separator = "" if command.output_format and command.output_format.streams_pieces else "\n"
         content = separator.join(reader.messages).encode(errors="replace")
     else:
         content = agent_home.read_file_start(*os.path.split(log_path), ANSWER_BYTES_MAX + 1) or b""
-    reader.finish(process_end.exit)
-    recover_unreported_usage(reader, tree.home)
-    summary = supplement_summary(reader.summary, command.client, tree.home)
     return ClientAnswer(
         spec=spec,
         command=command,
-        summary=summary,
+        summary=reader.summary,
         process_end=process_end,
         text=content[:ANSWER_BYTES_MAX].decode(errors="replace"),
         is_too_long=len(content) > ANSWER_BYTES_MAX,

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from waggle.agents.clients import clients, final_message
+from waggle.agents import command_lines
 from waggle.agents.runs.publish import Claims
+from waggle.clients.output import final_message
 from waggle.log.entry import Agent
 from waggle.ranking.candidates import MESSAGE_CHARS_MAX
 from waggle.space import Draft, LocalSpace
@@ -55,7 +56,9 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
         confidence = None
     claimed_tokens = report.tokens if report.tokens is None or report.tokens >= 0 else None
     summary = (
-        clients.abbreviate_home(report.summary)[:SUMMARY_CHARS_MAX] if report.summary else None
+        command_lines.abbreviate_home(report.summary)[:SUMMARY_CHARS_MAX]
+        if report.summary
+        else None
     )
     return Claims(
         confidence=confidence, tokens=tokens or claimed_tokens, summary=summary, message=message
@@ -64,14 +67,14 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
 
 def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
     """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
-    message = clients.abbreviate_home(final_message.strip_terminal_controls(text))
+    message = command_lines.abbreviate_home(final_message.strip_terminal_controls(text))
     stored = message[:MESSAGE_CHARS_MAX].rstrip()
     return None if _may_hold_secret(space, message, stored) else stored
 
 
 def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
     """Append the question `text` of `run` to the log, once, and return it as it was stored."""
-    question = clients.abbreviate_home(text)
+    question = command_lines.abbreviate_home(text)
     stored = truncate_middle(question, QUESTION_CHARS_MAX)
     if _may_hold_secret(space, question, stored):
         stored = (

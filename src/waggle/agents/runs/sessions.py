@@ -12,8 +12,8 @@ import os
 
 from msgspec import Struct
 
-from waggle.agents.client_config.homes import CLIENT_HOMES
-from waggle.agents.clients.transcript_parser import TranscriptSummary
+from waggle.clients import get_client
+from waggle.clients.output.transcript_parser import TranscriptSummary
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_runs
 from waggle.worktree import agent_home, run_dirs
@@ -92,9 +92,8 @@ def save_session(client: str | None, tree: Worktree, session_dir: str) -> None:
 
 
 def _copy_session_files(client: str | None, tree: Worktree, session_dir: str) -> None:
-    client_home = CLIENT_HOMES.get(client or "")
     bytes_left = SESSION_BYTES_MAX
-    for root in client_home.session_paths if client_home else ():
+    for root in get_client(client).files.session_paths:
         # If `root` is a file, the listing is empty.
         for path in agent_home.list_files(tree.run_dir, root, "") or [root]:
             data = agent_home.read_file_start(tree.run_dir, path, bytes_left + 1)

@@ -11,6 +11,7 @@ from importlib.metadata import distributions
 from typing import Annotated
 
 from waggle import __version__
+from waggle.clients import CLIENTS
 from waggle.commands.context import Context
 from waggle.commands.device.doctor import run_checks
 from waggle.commands.operation import arg, operation
@@ -26,7 +27,7 @@ _RELEVANT_PACKAGES = frozenset(
     {"cryptography", "eclipse-zenoh", "msgspec", "pygit2", "uvicorn", "waggledance"}
 )
 """Packages whose versions may matter for a bug."""
-_TOOLS = ("bwrap", "etcd", "git-lfs", "node", "npm", "claude", "codex", "gemini", "opencode")
+_TOOLS = ("bwrap", "etcd", "git-lfs", "node", "npm", *(client.program for client in CLIENTS))
 
 
 class BugReport(Model, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from typing import Annotated
 
 import psutil
 
+from waggle.clients import SETUP_PRESETS
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.commands.proposed_tests import EDIT_HINT, TABLE_HINT, ProposedServices, ProposedTests
@@ -19,7 +20,7 @@ from waggle.git.remote import find_remotes
 from waggle.log.sshsig import format_public_key
 from waggle.logstore.commit import add_allowed_signers
 from waggle.logstore.segments import collect_diverged_entries
-from waggle.onboarding.installer import Change, find_presets, plan_edits
+from waggle.onboarding.installer import Change, plan_edits
 from waggle.space import Runtime
 from waggle.store import config, identity, operator_key
 from waggle.store.identity import Identity
@@ -176,7 +177,7 @@ def init(
     ] = (),
     agent: Annotated[
         tuple[str, ...],
-        opt("set up claude, codex, gemini, cursor, opencode or copilot (repeatable)", "NAME"),
+        opt(f"set up one of {', '.join(SETUP_PRESETS)} (repeatable)", "NAME"),
     ] = (),
     remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False,
 ) -> Initialised:
@@ -195,7 +196,7 @@ def init(
     repository = context.repository
     # Plan before writing, so that a refusal leaves everything unchanged.
     agent_plan = (
-        plan_edits(repository.work_tree, find_presets(agent), remove=remove) if agent else None
+        plan_edits(repository.work_tree, agent, SETUP_PRESETS, remove=remove) if agent else None
     )
     if agent_plan and remove:
         files = agent_plan.apply()

@@ -217,9 +217,10 @@ def _link_socket(tree: str, path: str) -> None:
 
 def _has_mcp_config(tree: str) -> bool:
     """Return whether `tree` configures waggle's MCP server for any client."""
-    from waggle.onboarding.installer import MCP_SERVER_NAME, PRESETS
+    from waggle.clients import SETUP_PRESETS
+    from waggle.onboarding.installer import MCP_SERVER_NAME
 
-    for path in {path for preset in PRESETS.values() for path in preset.server_files}:
+    for path in {path for preset in SETUP_PRESETS.values() for path in preset.server_files}:
         try:
             with open(os.path.join(tree, path), "rb") as file:
                 if MCP_SERVER_NAME.encode() in file.read(MESSAGE_BYTES_MAX):

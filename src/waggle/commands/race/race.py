@@ -10,9 +10,10 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.clients import acp, clients
+from waggle.agents import acp, command_lines
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
+from waggle.clients import CLIENTS
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
@@ -279,11 +280,11 @@ def _list_clients() -> ClientList:
     builtin = [
         ClientInfo(
             name=client.name,
-            command=shlex.join(clients.build_preset_argv(client)),
+            command=shlex.join(command_lines.build_preset_argv(client)),
             source=client.source,
             note=client.note,
         )
-        for client in clients.CLIENTS
+        for client in CLIENTS
     ]
     acp_agents = [
         ClientInfo(

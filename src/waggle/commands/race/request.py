@@ -13,11 +13,12 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.races import race_status, run_planning
 from waggle.agents.runs import client_sandbox, prompts
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
+from waggle.clients import CLIENTS
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
@@ -59,9 +60,7 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = None
     agent: Annotated[
         tuple[str, ...],
-        opt(
-            "a client (claude, codex:MODEL, ...), a command line or acp:COMMAND (repeatable)", "CMD"
-        ),
+        opt("a client's NAME or NAME:MODEL, a command line or acp:COMMAND (repeatable)", "CMD"),
     ] = ()
     n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
     test: Annotated[
@@ -292,7 +291,7 @@ def _is_covered_by(files: set[str], root: str, path: str) -> bool:
 
 def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
     """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
-    programs = dict.fromkeys(clients.resolve_agent_spec(spec).argv[0] for spec in specs)
+    programs = dict.fromkeys(command_lines.resolve_agent_spec(spec).argv[0] for spec in specs)
     missing = [program for program in programs if not _is_program_available(context, program, base)]
     if len(missing) < len(programs):
         if missing:
@@ -311,7 +310,7 @@ def require_runnable_agent(context: Context, specs: Sequence[str], base: str | N
             f"Nothing was started. Specify an interpreter, as in --agent 'sh {path}', or run "
             f"`chmod +x {path}` and pass it as {path}.",
         )
-    client_names = [item.name for item in clients.CLIENTS]
+    client_names = [item.name for item in CLIENTS]
     similar = [
         match
         for item in programs

@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Annotated
 
-from waggle.agents.clients import clients
-from waggle.agents.clients.transcript_render import (
+from waggle.agents import command_lines
+from waggle.agents.races.event_log import read_events
+from waggle.agents.races.timeline import build_timeline
+from waggle.clients.output.transcript_render import (
     Passage,
     PassageKind,
     parse_passages,
     select_transcript_page,
 )
-from waggle.agents.races.event_log import read_events
-from waggle.agents.races.timeline import build_timeline
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
@@ -133,7 +133,7 @@ def transcript(
             "usage", "no agent was specified", "For example: `waggle transcript claude`."
         )
     run_task, run = _find_task_and_run(context, task, agent)
-    command = clients.resolve_logged_spec(run.command)
+    command = command_lines.resolve_logged_spec(run.command)
     log = context.space.get_run_path(run_task.id, f"{run.label}.log")
     now_ms = context.runtime.now_ms()
     passages, reader = parse_passages(

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.races import resume, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
@@ -213,7 +213,7 @@ def _record_answers_and_plan_runs(
     for question in raced:
         run_planning.require_raceable_task(context.space, task, allow_trusted=True)
         (asker,) = _list_runs(context, task, [question.slot])
-        spec = clients.expand_home(asker.command)
+        spec = command_lines.expand_home(asker.command)
         require_runnable_agent(context, [spec], task.body.base or "")
         plan = run_planning.build_next_run_plan(context.space, task.id, spec, list(plans.values()))
         plans[question.id] = replace(plan, base=asker.base)

@@ -10,7 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.commands.context import Context
 from waggle.commands.operation import opt
@@ -45,7 +45,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
 
     agent: Annotated[
         tuple[str, ...],
-        opt("a client (claude, codex:MODEL ...), a command line or acp:COMMAND; repeatable", "CMD"),
+        opt("a client's NAME or NAME:MODEL, a command line or acp:COMMAND; repeatable", "CMD"),
     ] = ()
     test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
     setup: Annotated[
@@ -153,7 +153,7 @@ def resolve_policy(
             "others.",
         )
     programs = {
-        agent: clients.resolve_agent_spec(agent).argv[0] for agent in effective_policy.agents
+        agent: command_lines.resolve_agent_spec(agent).argv[0] for agent in effective_policy.agents
     }
     if not request.agent:
         installed = {
@@ -164,7 +164,7 @@ def resolve_policy(
         programs = installed or programs
     if request.reviewer:
         policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
-        require_on_path(clients.resolve_agent_spec(request.reviewer).argv[0], context.environ)
+        require_on_path(command_lines.resolve_agent_spec(request.reviewer).argv[0], context.environ)
     for program in programs.values():
         require_on_path(program, context.environ)
     available = tuple(agent for agent in effective_policy.agents if agent in programs)

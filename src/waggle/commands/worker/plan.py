@@ -13,7 +13,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.races import run_planning
 from waggle.agents.runs.query import ANSWER_BYTES_MAX, ClientAnswer, query_agent
 from waggle.commands import allow_list, sandbox_options
@@ -165,7 +165,7 @@ def plan(
     The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
     some or none of the tasks. Nothing is added without your confirmation.
     """
-    clients.resolve_agent_spec(agent)  # fail early if the agent is invalid
+    command_lines.resolve_agent_spec(agent)  # fail early if the agent is invalid
     tests = tuple(map(context.make_cwd_command_portable, test))
     ensure_store(context)
     key = context.get_stored_idempotency_key()
@@ -230,7 +230,7 @@ def _request_proposal(
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit(
-        "planning", f"{clients.resolve_agent_spec(spec).name} is inspecting the repository"
+        "planning", f"{command_lines.resolve_agent_spec(spec).name} is inspecting the repository"
     )
     os.makedirs(os.path.dirname(path), exist_ok=True)
     answer = context.run_async(

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.races import feedback, race_status, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
@@ -191,7 +191,7 @@ def _resolve_revising_agent(
                 "Nothing was started. Run the command again with `--agent CMD`; that agent gets "
                 "the task, the change and your comments.",
             )
-        spec = clients.expand_home(run.command)
+        spec = command_lines.expand_home(run.command)
     require_runnable_agent(context, [spec], base)
     return spec
 

@@ -11,6 +11,7 @@ from typing import Self
 
 from msgspec import structs
 
+from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network import hosts, proxy_env, registries, upstream
@@ -25,10 +26,7 @@ OUTPUT_LINES_MAX = 10_000
 """How many of the last lines of a run's output are searched for refused connections."""
 _PRIVATE_PROXY_PORT = 61080
 """The proxy's port in a private network. It is above the ports that Linux assigns by itself."""
-_TELEMETRY = hosts.parse_rules((
-    "*.datadoghq.com", "statsig.anthropic.com", "ab.chatgpt.com", "play.googleapis.com",
-    "collector.github.com", "copilot-telemetry.githubusercontent.com", "default.exp-tas.com",
-))  # fmt: skip
+_TELEMETRY = hosts.parse_rules([host for client in CLIENTS for host in client.telemetry_hosts])
 """Clients report to these on their own. They are denied, but that says nothing about a task."""
 _OPEN_PROXY_NOTICE = (
     "Because the project declares services, agents and the setup command reach other hosts only "

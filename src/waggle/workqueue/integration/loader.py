@@ -12,7 +12,7 @@ from sys import intern
 
 import msgspec
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.ranking import candidates, rulings
 from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
@@ -467,4 +467,4 @@ def _classify_outcome(run: PlannedRun, candidate: QueuedCandidate | None) -> Att
 
 def get_vendor(command: str) -> str:
     """Return the owner of an agent's usage limits: a known client's name, or its program's."""
-    return clients.resolve_logged_spec(command).vendor
+    return command_lines.resolve_logged_spec(command).vendor

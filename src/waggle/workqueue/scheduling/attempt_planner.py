@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.races.resume import format_answers
 from waggle.space import LocalSpace
 from waggle.state.costs import rank_agents_by_price
@@ -144,7 +144,9 @@ class AttemptPlanner:
         task = snapshot.queue.tasks[revised.task]
         author = next((item for item in earlier_attempts if item.candidate == revised.id), None)
         same_command = [
-            spec for spec in available if author and clients.abbreviate_home(spec) == author.command
+            spec
+            for spec in available
+            if author and command_lines.abbreviate_home(spec) == author.command
         ]
         same_client = [spec for spec in available if author and get_vendor(spec) == author.vendor]
         failed = [
@@ -190,7 +192,7 @@ class AttemptPlanner:
         assigned = [
             item
             for item in available
-            if assignee and clients.resolve_logged_spec(item).name == assignee
+            if assignee and command_lines.resolve_logged_spec(item).name == assignee
         ]
         failed = {item.vendor for item in tried}
         choices = (
@@ -206,9 +208,11 @@ class AttemptPlanner:
             db, task.labels, get_trusted_replicas(db, self._space.replica)
         )
         order = [item.agent for item in priced if item.microusd is not None]
-        with_prices = [item for item in choices if clients.abbreviate_home(item) in order]
+        with_prices = [item for item in choices if command_lines.abbreviate_home(item) in order]
         if with_prices:
-            return min(with_prices, key=lambda item: order.index(clients.abbreviate_home(item)))
+            return min(
+                with_prices, key=lambda item: order.index(command_lines.abbreviate_home(item))
+            )
         return self.choose_random_element(choices)
 
     def _find_change_to_continue(

@@ -1,6 +1,6 @@
 """What the agents have spent, as it counts against a budget.
 
-Claude Code reports its cost only when it exits, so a run that is in progress, has crashed or was
+A client may report its cost only when it exits, so a run that is in progress, has crashed or was
 killed has tokens but no price. The budget must not treat such a run as free, so it estimates one.
 The estimate is never stored or shown as a cost.
 """
@@ -11,14 +11,11 @@ import sqlite3
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
+from waggle.clients import get_client
 from waggle.errors import WaggleError
 from waggle.state.query_costs import list_query_usage
 from waggle.state.runs import Usage, list_run_usage
-
-ASSUMED_MICROUSD_PER_TOKEN = 5
-"""The rate for Claude Code until one of its runs has reported a cost: $5 per million tokens."""
-_CLIENTS_WITHOUT_PRICES = frozenset({"codex", "copilot", "cursor", "gemini", "qwen"})
 
 
 def compute_budget_use(
@@ -48,18 +45,18 @@ def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> in
     return sum(
         count * costs[command] // tokens[command]
         if tokens[command]
-        else count * ASSUMED_MICROUSD_PER_TOKEN * (_find_client(command) == "claude")
+        else count * get_client(_find_client(command)).assumed_microusd_per_token
         for command, count in unpriced_tokens.items()
     )
 
 
 def describe_unlimited_agents(agents: Iterable[str]) -> str | None:
     """Return a warning that names the `agents` that never report a cost, if there are any."""
-    commands = map(clients.resolve_agent_spec, agents)
+    commands = map(command_lines.resolve_agent_spec, agents)
     names = dict.fromkeys(
         command.name
         for command in commands
-        if command.output_format is None or command.client in _CLIENTS_WITHOUT_PRICES
+        if command.output_format is None or not get_client(command.client).reports_cost
     )
     if not names:
         return None
@@ -75,6 +72,6 @@ def _count_unpriced_tokens(usage: Usage) -> int:
 
 def _find_client(command: str) -> str | None:
     try:
-        return clients.resolve_logged_spec(command).client
+        return command_lines.resolve_logged_spec(command).client
     except WaggleError:  # another device logged an invalid command line
         return None

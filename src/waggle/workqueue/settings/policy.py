@@ -16,7 +16,8 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.agents.clients import acp, clients
+from waggle.agents import acp, command_lines
+from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox import service_spec
@@ -327,10 +328,10 @@ def _find_policy_error(document: Mapping[str, Any]) -> str | None:
             return f"review: {error}"
     for agent in policy.agents:
         if not _is_known_client(agent):
-            client_names = ", ".join(client.name for client in clients.CLIENTS)
+            client_names = ", ".join(client.name for client in CLIENTS)
             return (
                 f"agents: {agent!r} is not a known client; use one of {client_names}, or a form "
-                "such as codex:MODEL"
+                "such as NAME:MODEL"
             )
     for name, dollars in (("night", policy.budget.night), ("task", policy.budget.task)):
         if dollars is not None and not math.isfinite(dollars):
@@ -340,7 +341,7 @@ def _find_policy_error(document: Mapping[str, Any]) -> str | None:
 
 def _is_known_client(agent: str) -> bool:
     try:
-        command = clients.resolve_agent_spec(agent)
+        command = command_lines.resolve_agent_spec(agent)
         return command.preset or (command.acp and shlex.join(command.argv) in acp.COMMANDS)
     except WaggleError:  # not a valid command
         return False
@@ -486,7 +487,10 @@ def _format_setting(name: str, value: object) -> str:
 
 def _matches_allowed_agent(allowed: str, agent: str) -> bool:
     """Return whether `agent` uses the client of `allowed`, and its model if it names one."""
-    permitted, requested = clients.resolve_agent_spec(allowed), clients.resolve_agent_spec(agent)
+    permitted, requested = (
+        command_lines.resolve_agent_spec(allowed),
+        command_lines.resolve_agent_spec(agent),
+    )
     return permitted.client == requested.client and permitted.model in {None, requested.model}
 
 

@@ -11,7 +11,7 @@ from typing import Protocol
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.events import Event
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
@@ -132,7 +132,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             run = self._find_resumable_run(task, plan, progress.authors)
             if run is None:
                 run = self._plan_new_run(task, plan)
-            elif run.command != clients.abbreviate_home(plan.agent):
+            elif run.command != command_lines.abbreviate_home(plan.agent):
                 plan = replace(plan, agent=run.command)
             progress.authors.add(f"{self.space.replica}/{run.name}")
             test_env = await self._hold_environment(run.base or plan.base, stack)
@@ -228,7 +228,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
     def _record_stop(self, attempt: AttemptRunner, note: str) -> None:
         """End a run without an outcome. Its work is checkpointed, so any worker can continue."""
-        note = clients.abbreviate_home(note)[:NOTE_CHARS_MAX]
+        note = command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX]
         end = RunEnd(
             task=attempt.task.id,
             slot=attempt.run.slot,
@@ -315,7 +315,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """
         if plan.joins_agent or plan.answered:
             return None
-        command = clients.abbreviate_home(plan.agent)
+        command = command_lines.abbreviate_home(plan.agent)
         db, local_replica = self.space.refresh_view(), self.space.replica
         revisions = read_revision_runs(db, [local_replica])
         rebased = {
@@ -336,7 +336,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 continue
             if os.path.exists(self.space.get_run_path(task.id, f"{run.label}.outcome.json")):
                 return run
-            has_conversation = clients.resolve_logged_spec(run.command).output_format
+            has_conversation = command_lines.resolve_logged_spec(run.command).output_format
             if run.command == command and has_conversation and not plan.rebases:
                 return run
         return None

@@ -7,13 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from waggle.agents.client_config.discovery import (
-    ClientConfig,
-    ProjectSettings,
-    discover_client_config,
-)
+from waggle.agents.client_config.discovery import ProjectSettings, discover_client_config
 from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import COPIED_BYTES_MAX, HomeInstaller
+from waggle.clients import get_client
+from waggle.clients.files import ClientConfig
 
 
 def write_files(root: Path, files: dict[str, object]) -> None:
@@ -32,7 +30,7 @@ def install(home: Path, client: str, **environ: str) -> Path:
     run = home / "run"
     run.mkdir(exist_ok=True)
     config = discover_client_config(client, (), str(home), environ, None)
-    HomeInstaller(str(home), str(run), str(run)).install_config(config)
+    HomeInstaller(get_client(client), str(home), str(run), str(run)).install_config(config)
     return run
 
 

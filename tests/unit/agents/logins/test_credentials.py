@@ -11,10 +11,11 @@ from typing import Any
 
 import pytest
 
-from waggle.agents.client_config.homes import CLIENT_HOMES, Login
 from waggle.agents.logins.credentials import RETRY_MS, TURN_MS, LoginManager
 from waggle.agents.logins.login_files import find_expiry_ms, merge_refreshed_tokens
 from waggle.agents.logins.login_refresh import try_lock_login
+from waggle.clients import get_client
+from waggle.clients.files import Login
 from waggle.worktree.agent_home import FILE_BYTES_MAX
 
 CODEX = ".codex/auth.json"
@@ -24,7 +25,7 @@ HOUR_MS = 3_600_000
 
 
 def get_login(client: str) -> Login:
-    login = CLIENT_HOMES[client].login
+    login = get_client(client).files.login
     assert login is not None
     return login
 
@@ -168,7 +169,7 @@ def test_keyring_login_is_passed_in_a_variable(tmp_path: Path) -> None:
     environ = {"PATH": f"{tmp_path}/bin{os.pathsep}{os.defpath}"}
 
     def get_token_env(client: str = "copilot", **extra_env: str) -> dict[str, str]:
-        keyring = CLIENT_HOMES[client].keyring
+        keyring = get_client(client).files.keyring
         assert keyring is not None
         logins = LoginManager(str(tmp_path), {**environ, **extra_env}, lambda: 0)
         return logins.read_keyring_env(keyring)

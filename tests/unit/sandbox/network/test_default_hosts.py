@@ -9,10 +9,11 @@ import pytest
 from msgspec import structs
 from tests.conftest import World
 
+from waggle.agents import command_lines
 from waggle.agents.client_config.discovery import ProjectSettings, discover_client_config
-from waggle.agents.client_config.model_hosts import disable_catalog_download, find_model_hosts
-from waggle.agents.clients import clients
+from waggle.agents.client_config.model_hosts import find_model_hosts
 from waggle.api.methods import build_request
+from waggle.clients import get_client
 from waggle.commands.operation import load_command
 from waggle.sandbox.host_settings import HostSettings
 from waggle.sandbox.network.hosts import AllowList, Destination
@@ -31,7 +32,7 @@ def write_files(root: Path, files: dict[str, str]) -> None:
 def find_client_hosts(client: str, root: Path, **environ: str) -> AllowList:
     project = ProjectSettings(root=str(root / "project"), tracked=[".claude/settings.json"])
     config = discover_client_config(client, [client], str(root / "home"), environ, project)
-    is_provider = clients.build_api_key_filter(clients.resolve_agent_spec(client))
+    is_provider = command_lines.build_api_key_filter(command_lines.resolve_agent_spec(client))
     return find_model_hosts(client, config, [client], environ, is_provider)
 
 
@@ -123,8 +124,8 @@ def test_codex_skips_its_catalog_unless_the_user_has_plugins(
     argv = ("codex", "exec", "-")
     config = discover_client_config("codex", argv, str(tmp_path), {}, None)
     added = ("-c", "features.plugins=false") if is_disabled else ()
-    assert disable_catalog_download("codex", config, argv) == ("codex", "exec", *added, "-")
-    assert disable_catalog_download(None, config, argv) == argv
+    assert get_client("codex").adapt_to_allow_list(config, argv) == ("codex", "exec", *added, "-")
+    assert get_client(None).adapt_to_allow_list(config, argv) == argv
 
 
 @pytest.mark.parametrize("command", ["race", "work", "plan"])

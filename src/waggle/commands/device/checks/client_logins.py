@@ -7,9 +7,10 @@ import os
 import shutil
 import tempfile
 
-from waggle.agents.client_config.homes import CLIENT_HOMES
-from waggle.agents.clients import clients
+from waggle.agents import command_lines
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
+from waggle.clients import CLIENTS
+from waggle.clients.base import Client
 from waggle.commands.context import Context
 from waggle.commands.device.checks.findings import (
     Diagnoses,
@@ -29,13 +30,13 @@ STATUS_TIMEOUT_S = 60.0
 """The time limit for a client's login check."""
 _CODE = "client-login"
 _NO_BROWSER = {"NO_BROWSER": "1"}
-"""Makes Gemini CLI fail instead of starting a new login."""
+"""Makes a client fail instead of starting a new login."""
 
 
 def check_client_logins(context: Context, test_env: TestEnvironment) -> Diagnoses:
     """Run the login check of each installed client inside the sandbox and outside it."""
     path = test_env.environ.get("PATH", "")
-    installed = [client for client in clients.CLIENTS if shutil.which(client.program, path=path)]
+    installed = [client for client in CLIENTS if shutil.which(client.program, path=path)]
     try:
         base = commits.resolve_head_commit(context.cwd_repository) if installed else ""
     except WaggleError:  # without a commit there is nothing to start an agent on
@@ -50,9 +51,9 @@ def check_client_logins(context: Context, test_env: TestEnvironment) -> Diagnose
 
 
 def _check_client(
-    test_env: TestEnvironment, client: clients.Client, base: str, directory: str
+    test_env: TestEnvironment, client: Client, base: str, directory: str
 ) -> Diagnoses:
-    argv, name = CLIENT_HOMES[client.name].status_argv, client.name
+    argv, name = client.files.status_argv, client.name
     tree = asyncio.run(runner.check_out_commit(test_env, os.path.join(directory, "run"), base))
     logins = create_login_manager(test_env)
     with NetworkGateway() as gateway:
@@ -60,7 +61,7 @@ def _check_client(
             test_env,
             logins,
             tree,
-            clients.resolve_agent_spec(name),
+            command_lines.resolve_agent_spec(name),
             argv or ("true",),
             variables=_NO_BROWSER,
             gateway=gateway,
@@ -78,7 +79,7 @@ def _check_client(
         message = f"{name} is installed, but has no command that checks its login"
         yield make_note(_CODE, message, f"Try it with a small task: waggle race --agent {name} ...")
         return
-    # Not in the user's checkout, where Gemini CLI would ask its model to summarize old sessions.
+    # Not in the user's checkout, where a client might ask its model to summarize old sessions.
     environ = {**test_env.environ, **_NO_BROWSER}
     outside = run_process(argv, cwd=tree.tree, environ=environ, timeout_s=STATUS_TIMEOUT_S)
     yield compare_login_statuses(name, " ".join(argv), inside.status, outside.status)

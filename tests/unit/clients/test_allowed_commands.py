@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from waggle.agents.acp_client.tool_calls import Permissions, ToolCall
-from waggle.agents.clients.allowed_commands import list_command_prefixes
+from waggle.clients.allowed_commands import list_command_prefixes
 
 PYTEST = ["pytest", "python -m pytest", "python3 -m pytest"]
 
@@ -55,4 +55,4 @@ def test_acp_agent_may_add_only_literal_arguments(command: str, *, is_allowed: b
     permissions = Permissions(allow_all=False, allowed_commands=(), allowed_prefixes=prefixes)
     call = ToolCall()
     call.kind, call.command = "execute", command
-    assert permissions.is_allowed(call, "agent") == is_allowed
+    assert permissions.is_allowed(call) == is_allowed

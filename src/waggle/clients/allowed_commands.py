@@ -1,4 +1,4 @@
-"""Which shell commands a client may run without a sandbox, in each client's own syntax.
+"""Which shell commands a client may run without a sandbox.
 
 Nobody is there to approve a command, so whatever is not allowed is refused. An agent needs the test
 commands, their runner with other arguments, git for its own copy, and waggle's commands for agents.
@@ -8,7 +8,6 @@ can edit a test can run anything.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator, Sequence
 
@@ -77,31 +76,3 @@ def _iter_runner_prefixes(test: str) -> Iterator[str]:
             yield match[0]
             if re.fullmatch(r"(\S*python[\d.]* -m |\S*/)?pytest", match[0]):
                 yield from ("pytest", "python -m pytest", "python3 -m pytest")
-
-
-def build_claude_args(tests: Sequence[str]) -> tuple[str, ...]:
-    """Return the arguments for Claude Code, which reads only the last `--settings` option."""
-    exact = (re.sub(r"[\\()]", r"\\\g<0>", command) for command in list_exact_commands(tests))
-    prefixes = (f"{prefix}:*" for prefix in list_command_prefixes(tests))
-    rules = [f"Bash({pattern})" for pattern in (*exact, *prefixes)]
-    return ("--settings", json.dumps({"permissions": {"allow": rules}}, ensure_ascii=False))
-
-
-def build_copilot_args(tests: Sequence[str]) -> tuple[str, ...]:
-    """Return the arguments for Copilot, which tells subcommands apart only for git."""
-    programs = (get_program_name(part) for test in tests for part in split_shell_commands(test))
-    git_commands = (f"git {name}:*" for name in GIT_SUBCOMMANDS)
-    patterns = dict.fromkeys((*filter(None, programs), *git_commands, "waggle"))
-    return tuple(f"--allow-tool=shell({pattern})" for pattern in patterns)
-
-
-def build_gemini_args(tests: Sequence[str]) -> tuple[str, ...]:
-    """Return the arguments for Gemini CLI and Qwen Code.
-
-    They allow commands by prefix. A comma ends an entry, and redirections are never allowed.
-    """
-    commands = (part for test in tests for part in split_shell_commands(test))
-    starts = (re.sub(r"\s*(?:\S*,|\d?[<>]).*", "", part, flags=re.DOTALL) for part in commands)
-    prefixes = dict.fromkeys((*filter(None, starts), *list_command_prefixes(tests)))
-    allowed = (f"run_shell_command({prefix})" for prefix in prefixes)
-    return tuple(arg for entry in allowed for arg in ("--allowed-tools", entry))

@@ -1,7 +1,7 @@
-"""Presets for well-known coding agents ("clients"), which start them without interactive prompts.
+"""Turning an agent, as the user specifies it, into a process that needs no interactive prompts.
 
 In a sandbox a client may do anything, because the sandbox confines it. Without one it may edit
-files and run the commands of allowed_commands.py, and keeps all its other checks.
+files and run the commands of `clients.allowed_commands`, and keeps all its other checks.
 
 The prompt goes to standard input, which has no length limit, does not appear in the process list
 and is never parsed by a shell. It is passed in an argument only where ``{prompt}`` appears.
@@ -15,24 +15,20 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath, PureWindowsPath
 
 import msgspec
 
-from waggle.agents.clients import acp, allowed_commands
+from waggle.agents import acp
+from waggle.clients import CLIENTS, CLIENTS_BY_NAME, allowed_commands, get_client, providers
+from waggle.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
+from waggle.clients.output.transcript_parser import OutputFormat
 from waggle.errors import WaggleError
-from waggle.utils.process import INTERRUPT_FIRST_ENV
+from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
 
-PROMPT_PLACEHOLDER = "{prompt}"
-"""Marks where the prompt goes in an argument."""
-SESSION_PLACEHOLDER = "{session}"
-"""Marks where the conversation's ID goes in an argument."""
 ARGUMENT_BYTES_MAX = 131_071
 """The longest argument that Linux accepts (MAX_ARG_STRLEN minus the terminating NUL)."""
-
-_NO_NESTING_ENV = {"GEMINI_SANDBOX": "false", "QWEN_SANDBOX": "false"}
-"""Variables that switch off the clients' own sandboxes, however the clients are started."""
 
 FUNCTION_RUNNER = "call_function"
 """The script that runs functions as agents. Such agents are named after their modules instead."""
@@ -43,47 +39,13 @@ _INTERPRETER = re.compile(
 _NAMED_COMMAND = re.compile(r"([A-Za-z][A-Za-z0-9_.:-]{0,63})=(?!=)(.+)", re.DOTALL)
 """Matches `NAME=COMMAND`, a command line with a name chosen by the user."""
 _SCRIPT = re.compile(r"[^\s-][^\s]*\.[A-Za-z0-9]+")
-_ANY_PROVIDER_KEY = (
-    "(ANTHROPIC|OPENAI|AZURE|GEMINI|GOOGLE|VERTEX|OPENROUTER|MISTRAL|GROQ|XAI|DEEPSEEK|CEREBRAS"
-    "|TOGETHER|FIREWORKS|MOONSHOT|DASHSCOPE|QWEN|ZAI|OLLAMA|LM_?STUDIO|LITELLM|COHERE|HF|HUGGING"
-    "|AIDER|CODEX|OPENCODE)_"
+_ANY_PROVIDER_KEY = "|".join(
+    (
+        providers.KEY_PATTERN,
+        *(item.files.variable_prefix for item in CLIENTS if not item.key_pattern),
+    )
 )
-"""Matches the API keys of model providers, for multi-provider clients and plain command lines."""
-
-
-class Client(msgspec.Struct, frozen=True, kw_only=True):
-    """A coding agent, with the parts of its documented non-interactive command line."""
-
-    name: str
-    program: str
-    vendor: str
-    base_args: tuple[str, ...]
-    """Arguments that are always passed. They select non-interactive mode and streaming output."""
-    sandboxed_args: tuple[str, ...]
-    """Arguments that allow everything, for use in a sandbox."""
-    unsandboxed_args: tuple[str, ...]
-    """Arguments that allow file edits, for use without a sandbox."""
-    allow_args: Callable[[Sequence[str]], tuple[str, ...]] = lambda _tests: ()
-    """Builds the arguments that allow the given tests and related commands, without a sandbox."""
-    no_nesting_args: tuple[str, ...] = ()
-    """Arguments that switch off the client's own sandbox, if `sandboxed_args` do not."""
-    auto_test_args: Callable[[str], tuple[str, ...]] = lambda _test: ()
-    """Builds the arguments that run a test after edits, if the client cannot choose commands."""
-    resume_args: tuple[str, ...]
-    """Arguments that resume the conversation SESSION_PLACEHOLDER."""
-    trailing_args: tuple[str, ...] = ()
-    """Arguments that come last, after the model."""
-    model_flag: str = "--model"
-    command_prefixes: str = ""
-    """The client treats a prompt that starts with one of these characters as its own command."""
-    key_pattern: str = _ANY_PROVIDER_KEY
-    """A pattern that matches the start of the names of this client's API key variables."""
-    environ: Mapping[str, str] = {}
-    """Variables that let the client read its prompt, or waggle parse its output."""
-    source: str
-    """The official page that documents this usage."""
-    note: str
-    """What the agent may do without asking, and anything else that its user should know."""
+"""Matches the API keys for multi-provider clients and plain command lines."""
 
 
 class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,9 +66,11 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the command uses the Agent Client Protocol."""
 
     @property
-    def output_format(self) -> str | None:
+    def output_format(self) -> OutputFormat | None:
         """The format of the command's output, or None for plain text."""
-        return "acp" if self.acp else self.client
+        if self.acp:
+            return acp.OUTPUT_FORMAT
+        return get_client(self.client).output if self.client else None
 
 
 class Launch(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,153 +81,15 @@ class Launch(msgspec.Struct, frozen=True, kw_only=True):
     env: dict[str, str]
 
 
-CLIENTS: tuple[Client, ...] = (
-    Client(
-        name="aider",
-        program="aider",
-        vendor="Aider",
-        base_args=(
-            "--yes-always",
-            "--no-auto-commits",
-            "--no-dirty-commits",
-            "--no-gitignore",
-            "--no-check-update",
-            "--no-show-release-notes",
-            "--no-pretty",
-            "--no-stream",
-        ),
-        sandboxed_args=(),
-        unsandboxed_args=(),
-        auto_test_args=lambda test: ("--auto-test", "--test-cmd", test),
-        resume_args=("--restore-chat-history",),
-        command_prefixes="/!",
-        environ={"AIDER_MESSAGE_FILE": "/dev/stdin", "COLUMNS": "1000"},
-        source="https://aider.chat/docs/config/options.html",
-        note=(
-            "Edits files and runs the first test command after each edit. It runs no other "
-            "commands."
-        ),
-    ),
-    Client(
-        name="claude",
-        program="claude",
-        vendor="Anthropic",
-        base_args=("-p", "--output-format", "stream-json", "--verbose"),
-        sandboxed_args=("--dangerously-skip-permissions",),
-        unsandboxed_args=("--permission-mode", "acceptEdits"),
-        allow_args=allowed_commands.build_claude_args,
-        no_nesting_args=("--settings", '{"sandbox": {"enabled": false}}'),
-        resume_args=("--resume", SESSION_PLACEHOLDER),
-        command_prefixes="/",
-        key_pattern="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
-        source="https://docs.claude.com/en/docs/claude-code/headless",
-        note=(
-            "Without a sandbox it edits files, runs the tests and commits; other commands follow "
-            "its settings."
-        ),
-    ),
-    Client(
-        name="codex",
-        program="codex",
-        vendor="OpenAI",
-        # A login shell resets PATH, which loses the project's environment and `waggle`.
-        base_args=("exec", "--json", "-c", "allow_login_shell=false"),
-        sandboxed_args=("--dangerously-bypass-approvals-and-sandbox",),
-        unsandboxed_args=("--sandbox", "workspace-write"),
-        resume_args=("resume", SESSION_PLACEHOLDER),
-        trailing_args=("-",),
-        key_pattern="OPENAI_|CODEX_",
-        source="https://developers.openai.com/codex/noninteractive",
-        note=(
-            "Without waggle's sandbox it runs commands in its own, where it cannot commit, call "
-            "`waggle` or use the network."
-        ),
-    ),
-    Client(
-        name="copilot",
-        program="copilot",
-        vendor="GitHub",
-        base_args=("--no-ask-user", "--output-format", "json"),
-        sandboxed_args=("--allow-all-tools", "--allow-all-paths"),
-        unsandboxed_args=("--allow-tool=write",),
-        allow_args=allowed_commands.build_copilot_args,
-        resume_args=(f"--resume={SESSION_PLACEHOLDER}",),
-        key_pattern="COPILOT_|GH_TOKEN$|GITHUB_TOKEN$",
-        source="https://docs.github.com/en/copilot/how-tos/copilot-cli/automate-copilot-cli/run-cli-programmatically",
-        note="Without a sandbox it edits files, runs the test programs and commits.",
-    ),
-    Client(
-        name="cursor",
-        program="cursor-agent",
-        vendor="Cursor",
-        base_args=("-p", "--trust", "--output-format", "stream-json"),
-        sandboxed_args=("--force",),
-        unsandboxed_args=(),
-        resume_args=("--resume", SESSION_PLACEHOLDER),
-        trailing_args=(PROMPT_PLACEHOLDER,),
-        key_pattern="CURSOR_",
-        source="https://cursor.com/docs/cli/headless",
-        note=(
-            "Untested, because it is in no package registry. Without a sandbox it edits files "
-            "and runs the commands that its settings allow."
-        ),
-    ),
-    Client(
-        name="gemini",
-        program="gemini",
-        vendor="Google",
-        base_args=("--skip-trust", "--output-format", "stream-json"),
-        sandboxed_args=("--yolo",),
-        unsandboxed_args=("--approval-mode", "auto_edit"),
-        allow_args=allowed_commands.build_gemini_args,
-        resume_args=("--resume", SESSION_PLACEHOLDER),
-        command_prefixes="/",
-        key_pattern="GEMINI_|GOOGLE_",
-        source="https://geminicli.com/docs/cli/cli-reference",
-        note="Without a sandbox it edits files, runs the tests and commits.",
-    ),
-    Client(
-        name="opencode",
-        program="opencode",
-        vendor="OpenCode",
-        base_args=("run", "--format", "json", "--print-logs", "--log-level", "ERROR"),
-        sandboxed_args=("--auto",),
-        unsandboxed_args=(),
-        resume_args=("--session", SESSION_PLACEHOLDER),
-        source="https://opencode.ai/docs/cli",
-        note=(
-            "Without a sandbox it edits files and runs the commands that its permission settings "
-            "allow. It takes its directory from PWD. Name a model as provider/model."
-        ),
-    ),
-    Client(
-        name="qwen",
-        program="qwen",
-        vendor="Alibaba",
-        base_args=("--output-format", "stream-json"),
-        sandboxed_args=("--yolo",),
-        unsandboxed_args=("--approval-mode", "auto-edit"),
-        allow_args=allowed_commands.build_gemini_args,
-        resume_args=("--resume", SESSION_PLACEHOLDER),
-        command_prefixes="/",
-        source="https://qwenlm.github.io/qwen-code-docs/en/users/features/headless",
-        note="Without a sandbox it edits files, runs the tests and commits.",
-    ),
-)
-
-_BY_NAME = {client.name: client for client in CLIENTS}
 _BY_PROGRAM = {client.program: client for client in CLIENTS}
+_BY_ACP_PROGRAM = _BY_PROGRAM | {
+    adapter: client for client in CLIENTS if client.acp for adapter in client.acp.adapters
+}
+_BY_PACKAGE = _BY_ACP_PROGRAM | {client.package: client for client in CLIENTS if client.package}
 _LAUNCHERS = frozenset(
     {"env", "timeout", "nice", "npx", "npm", "pnpm", "pnpx", "yarn", "bunx", "uvx", "mise"}
 )
 """Programs that start the program or package that one of their arguments names."""
-_PROGRAM_BY_PACKAGE = {
-    "aider-chat": "aider",
-    "claude-code": "claude",
-    "gemini-cli": "gemini",
-    "opencode-ai": "opencode",
-    "qwen-code": "qwen",
-}
 
 
 def resolve_agent_spec(spec: str) -> AgentCommand:
@@ -279,7 +105,7 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     looks like an option.
     """
     name, colon, model = spec.strip().partition(":")
-    client = _BY_NAME.get(name)
+    client = CLIENTS_BY_NAME.get(name)
     if client is None or any(map(str.isspace, model)):
         return _parse_command_line(spec)
     if colon and not model:
@@ -340,8 +166,8 @@ def build_launch(
 
     Raises `invalid` if the prompt is not valid text, or must be an argument and cannot be one.
     """
-    client = _BY_NAME[command.client] if command.preset and command.client else None
-    sandbox_env = {"IS_SANDBOX": "1"} if sandboxed else {}  # Claude Code requires it as root
+    client = get_client(command.client)
+    sandbox_env = {"IS_SANDBOX": "1"} if sandboxed else {}  # a client may require it as root
     if command.acp:
         argv = acp.build_acp_command(
             command.argv,
@@ -351,9 +177,9 @@ def build_launch(
             session=session,
         )
         command, args = msgspec.structs.replace(command, argv=argv), argv[1:]
-        env = {**acp.build_acp_env(command.client), **sandbox_env}
+        env = {STOPS_CHILDREN_ENV: "1", **(client.acp.environ if client.acp else {}), **sandbox_env}
         prompt = f"Task: {prompt}" if prompt.startswith("/") else prompt
-    elif client is None:
+    elif not command.preset:
         args, env = command.argv[1:], {}
     else:
         args = _build_client_args(
@@ -364,8 +190,8 @@ def build_launch(
         if prompt[:1] and prompt[0] in client.command_prefixes:
             prompt = f"Task: {prompt}"
     if not can_nest:
-        env = {**env, **_NO_NESTING_ENV}
-    if command.output_format == "claude":
+        env.update(item for known in CLIENTS for item in known.no_nesting_environ.items())
+    if client.needs_interrupt and not command.acp:
         env = {**env, INTERRUPT_FIRST_ENV: "1"}
     arguments = tuple(_substitute_prompt(command.name, arg, prompt) for arg in args)
     try:
@@ -383,16 +209,16 @@ def find_configured_client(command: AgentCommand) -> str | None:
         return command.client
     for argument in command.argv[1:]:
         name = re.sub(r"(?<=.)@.*", "", argument.rpartition("/")[2])
-        program = acp.get_adapted_client(_PROGRAM_BY_PACKAGE.get(name, name))
-        if program in _BY_PROGRAM and "=" not in argument:
-            return _BY_PROGRAM[program].name
+        if name in _BY_PACKAGE and "=" not in argument:
+            return _BY_PACKAGE[name].name
     return None
 
 
 def build_api_key_filter(command: AgentCommand) -> Callable[[str], bool]:
     """Return a predicate for the API key variables that the sandbox passes to this agent."""
-    client = _BY_NAME.get(find_configured_client(command) or "")
-    allowed = re.compile(client.key_pattern if client else _ANY_PROVIDER_KEY)
+    allowed = re.compile(
+        get_client(find_configured_client(command)).key_pattern or _ANY_PROVIDER_KEY
+    )
     return lambda name: allowed.match(name) is not None
 
 
@@ -404,9 +230,10 @@ def build_preset_argv(client: Client) -> tuple[str, ...]:
 def _build_client_args(
     client: Client, model: str | None, *, sandboxed: bool, tests: Sequence[str], session: str | None
 ) -> tuple[str, ...]:
-    args = [*client.base_args, *(client.sandboxed_args if sandboxed else client.unsandboxed_args)]
-    if tests and not sandboxed:
-        args += client.allow_args(tests)
+    args = [
+        *client.base_args,
+        *(client.sandboxed_args if sandboxed else client.unsandboxed_args(tests)),
+    ]
     if tests:
         args += client.auto_test_args(tests[0])
     if model is not None:
@@ -459,12 +286,12 @@ def _parse_command_line(spec: str) -> AgentCommand:
             spec, f"the command line is invalid ({error}); {hint}"
         ) from error
     if not argv or not argv[0].strip():
-        client_names = ", ".join(_BY_NAME)
+        client_names = ", ".join(CLIENTS_BY_NAME)
         raise _build_invalid_agent_error(
             spec, f"the command is empty; name a client ({client_names}) or give a command line"
         )
     program = (is_acp and acp.get_package_name(argv)) or _get_display_name(argv)
-    client = _BY_PROGRAM.get(acp.get_adapted_client(program) if is_acp else program)
+    client = (_BY_ACP_PROGRAM if is_acp else _BY_PROGRAM).get(program)
     return AgentCommand(
         name=name or program,
         argv=argv,

@@ -12,9 +12,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
-from waggle.agents.clients.client_errors import ClientErrorKind
-from waggle.agents.clients.self_reported_tests import PassCountReader
-from waggle.agents.clients.transcript_parser import TranscriptReader
+from waggle.clients.output.client_errors import ClientErrorKind
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.utils.model import Model
 
 PassageKind = Literal["says", "does", "gives", "trouble", "prints"]
@@ -43,14 +42,14 @@ RawPassage = tuple[PassageKind, str]
 
 
 def parse_passages(
-    log: bytes, client: str | None, now: Callable[[], datetime], directory: str = ""
+    log: bytes, output_format: OutputFormat | None, now: Callable[[], datetime], directory: str = ""
 ) -> tuple[list[RawPassage], TranscriptReader]:
     """Return the passages of `log` in order, and the reader, which knows the cost.
 
     The other arguments are the same as for TranscriptReader.
     """
-    reader = _PassageCollector(client, now, directory=directory)
-    if client is None:
+    reader = _PassageCollector(output_format, now, directory=directory)
+    if output_format is None:
         rows = log.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n").split("\n")
         rows = [_ANSI_COLOR.sub("", row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
         return [("prints", row) for row in _collapse_blank_lines(rows)], reader
@@ -72,22 +71,24 @@ def _collapse_blank_lines(rows: Sequence[str]) -> Iterator[str]:
         has_started, has_gap = True, False
 
 
-class _PassageCollector(PassCountReader):
+class _PassageCollector(TranscriptReader):
     """A transcript reader that keeps every message and tool call."""
 
-    def __init__(self, client: str | None, now: Callable[[], datetime], *, directory: str) -> None:
-        super().__init__(client, now, directory=directory)
+    def __init__(
+        self, output_format: OutputFormat | None, now: Callable[[], datetime], *, directory: str
+    ) -> None:
+        super().__init__(output_format, now, directory=directory)
         self.passages: list[RawPassage] = []
 
     def _add_passage(self, kind: PassageKind, text: str) -> None:
         text = _ANSI_COLOR.sub("", text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
         if (
-            self._client == "gemini"
+            self._format.streams_pieces
             and kind == "says"
             and self.passages
             and self.passages[-1][0] == "says"
         ):
-            self.passages[-1] = "says", self.passages[-1][1] + text  # it streams in pieces
+            self.passages[-1] = "says", self.passages[-1][1] + text
         elif text.strip() and (not self.passages or self.passages[-1] != (kind, text)):
             self.passages.append((kind, text))
 

@@ -6,9 +6,10 @@ import json
 from datetime import UTC, datetime
 
 import pytest
+from tests.support.agents.output import FORMATS
 
-from waggle.agents.clients.refusals import CALLS_MAX, NAMED_MAX, Refusals
-from waggle.agents.clients.transcript_parser import TranscriptReader
+from waggle.clients.output.refusals import CALLS_MAX, NAMED_MAX, Refusals
+from waggle.clients.output.transcript_parser import TranscriptReader
 
 COMMAND = "git push https://user:hunter2@host/repo"
 INPUT = {"command": COMMAND}
@@ -58,7 +59,7 @@ EVENTS: dict[str, list[object]] = {
 
 @pytest.mark.parametrize("client", EVENTS)
 def test_refusal_is_shown_once_and_its_arguments_stay_out_of_the_log(client: str) -> None:
-    reader = TranscriptReader(client, lambda: datetime(2026, 1, 1, tzinfo=UTC))
+    reader = TranscriptReader(FORMATS[client], lambda: datetime(2026, 1, 1, tzinfo=UTC))
     reader.feed("".join(f"{json.dumps(event)}\n" for event in EVENTS[client]).encode())
     (warning,) = reader.refusals.take_warnings("a")
     assert warning.startswith(f"a was refused `{COMMAND}`.")

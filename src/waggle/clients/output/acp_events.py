@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
+from waggle.clients.output.events import Event
+from waggle.clients.output.transcript_parser import TranscriptReader
 from waggle.utils.text import sanitize_line
-
-if TYPE_CHECKING:
-    from waggle.agents.clients.client_events import Event
-    from waggle.agents.clients.transcript_parser import TranscriptReader
 
 _TOOL_BY_KIND: Mapping[str, str] = {
     "read": "read",
@@ -42,10 +40,10 @@ def apply_event_to_reader(reader: TranscriptReader, event: Event) -> str | None:
         return _record_tool_call(reader, event)
     elif kind == "trouble":
         return reader.record_error(event["words"], event["kind"])
-    elif kind == "spent":
-        _record_usage(reader, event)
-    elif kind == "ended":
-        _record_turn_end(reader, event)
+    elif kind == "gives":
+        reader.record_tool_output(event["text"])
+    elif record := {"spent": _record_usage, "ended": _record_turn_end}.get(kind):
+        record(reader, event)
     return None
 
 
@@ -83,9 +81,3 @@ def _record_turn_end(reader: TranscriptReader, event: Event) -> None:
         reader.record_error(_UNFINISHED_REASONS[reason], "failed")
     elif not event.get("was_stopped", reason == "cancelled"):  # waggle knows why it stopped a turn
         reader.record_error(f"the agent ended its turn early ({reason})", "failed")
-
-
-def iter_tool_output(event: Event) -> Iterator[str]:
-    """Yield the tool output in `event`, if there is any."""
-    if event["type"] == "gives":
-        yield event["text"]

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.support.agents.output import FORMATS
 
-from waggle.agents.clients.client_events import EVENT_PARSERS
-from waggle.agents.clients.transcript_render import (
+from waggle.clients.output.transcript_render import (
     TOOL_OUTPUT_LINES_MAX,
     Passage,
     RawPassage,
@@ -20,19 +20,20 @@ from waggle.agents.clients.transcript_render import (
     select_transcript_page,
 )
 
+EVENT_FORMATS = [name for name, item in FORMATS.items() if item and item.parse_event]
 RECORDED = Path(__file__).parent / "transcripts"
 NOW = datetime(2026, 12, 17, 9, 25, 30, tzinfo=UTC)
 LAST = "add subtracted; it adds now, and the test passes."
 
 
 def render(client: str | None, log: bytes) -> list[RawPassage]:
-    return parse_passages(log, client, lambda: NOW, "/home/user/project")[0]
+    return parse_passages(log, FORMATS[client], lambda: NOW, "/home/user/project")[0]
 
 
 @pytest.mark.parametrize("client", ["claude", "codex", "copilot", "gemini", "opencode", "qwen"])
 def test_messages_tool_calls_and_output_appear_in_order(client: str) -> None:
     log = (RECORDED / f"{client}-repair.jsonl").read_bytes()
-    passages, reader = parse_passages(log, client, lambda: NOW, "/home/user/project")
+    passages, reader = parse_passages(log, FORMATS[client], lambda: NOW, "/home/user/project")
     tool_calls = [text for kind, text in passages if kind == "does"]
     assert tool_calls[-2:] == ["edits calc.py", "runs python3 test_calc.py"]
     test_index = passages.index(("does", "runs python3 test_calc.py"))
@@ -69,7 +70,7 @@ def test_plain_command_lines_are_unchanged() -> None:
     assert render(None, b"") == []
 
 
-@given(st.sampled_from(sorted(EVENT_PARSERS)), st.recursive(
+@given(st.sampled_from(EVENT_FORMATS), st.recursive(
     st.none() | st.integers() | st.text(max_size=5) | st.sampled_from(["tool_use", "user"]),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(
         st.sampled_from(["type", "message", "content", "item", "part", "state", "output", "data"]),

@@ -1,6 +1,6 @@
 """Parsing a client's output for its current activity, its cost and its errors.
 
-Each known client prints one JSON object per line, which `client_events` parses. Any other line, and
+Most clients print one JSON object per line, which their `OutputFormat` parses. Any other line, and
 all output of other commands, is plain text, whose end is kept as the last message.
 
 Errors come from a client's error events. What a model says and what a tool or a plain command
@@ -22,17 +22,18 @@ from typing import IO, Any
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.clients.client_errors import (
+from waggle.clients.output.client_errors import (
     ClientErrorKind,
     ClientFailure,
     classify_error,
     is_error_notice,
 )
-from waggle.agents.clients.client_events import EVENT_PARSERS, parse_aider_line
-from waggle.agents.clients.final_message import FinalMessage
-from waggle.agents.clients.refusals import Refusals
-from waggle.agents.clients.reset_times import parse_reset_time
-from waggle.agents.clients.usage_meter import UsageMeter
+from waggle.clients.output.events import Event
+from waggle.clients.output.final_message import FinalMessage
+from waggle.clients.output.refusals import Refusals
+from waggle.clients.output.reset_times import parse_reset_time
+from waggle.clients.output.self_reported_tests import SUMMARY_CHARS, parse_pass_count
+from waggle.clients.output.usage_meter import UsageMeter
 
 LINE_BYTES_MAX = 8 * 1024 * 1024
 """A longer line is skipped. No client writes one that matters."""
@@ -57,12 +58,30 @@ class TranscriptSummary(Struct, frozen=True, kw_only=True):
     cost_microusd: int | None = None
     model: str | None = None
     session: str | None = None
-    """The ID that `clients.build_launch` needs to resume this conversation."""
+    """The ID that `command_lines.build_launch` needs to resume this conversation."""
     last_message: str = ""
     error: ClientFailure | None = None
     """The current error. It is cleared when the client makes progress again."""
 
 
+class OutputFormat(Struct, frozen=True, kw_only=True):
+    """How to read one client's output. Its parsers return the current activity, if there is one."""
+
+    parse_event: Callable[[TranscriptReader, Event], str | None] | None = None
+    """Records a JSON event in the reader. It may raise if the event has an unknown form."""
+    parse_line: Callable[[TranscriptReader, str], str | None] = lambda _reader, _text: None
+    """Records a line that is not an event."""
+    retry_pattern: str = "(?!)"
+    """Finds, in a group, a reason to retry that the client logs outside its events."""
+    fatal_pattern: str = "(?!)"
+    """Matches a line in which the client gives up, if client_errors.py does not know its form."""
+    reply_end: str = "(?!)"
+    """Matches the line that follows each reply in plain text."""
+    streams_pieces: bool = False
+    """Whether consecutive messages are pieces of one."""
+
+
+_PLAIN_TEXT = OutputFormat(parse_line=lambda _reader, text: sanitize_line(text))
 _BLANK = b" \t\r\n\v\f\0"
 """Bytes to strip from a line. NULs appear where part of the log file was deallocated."""
 _MALFORMED_EVENT_ERRORS = (
@@ -90,19 +109,18 @@ class TranscriptReader:
 
     def __init__(
         self,
-        client: str | None,
+        output_format: OutputFormat | None,
         now: Callable[[], datetime],
         *,
         directory: str = "",
         previous: TranscriptSummary | None = None,
     ) -> None:
-        """Create a reader for the output of `client`, or of a plain command if that is None.
+        """Create a reader for `output_format`, or for a plain command if that is None.
 
         `now` returns the local time, for messages such as "try again at 11:25 AM". `directory` is
         stripped from paths. `previous` is the summary from before the conversation was resumed.
         """
-        self._client = client
-        self._parse_event = EVENT_PARSERS.get(client or "")
+        self._format = output_format or _PLAIN_TEXT
         self._now = now
         self.directories = [directory] if directory else []
         """The directories that are stripped from paths."""
@@ -114,24 +132,25 @@ class TranscriptReader:
         """Whether the client has printed the usage that it reports just before it exits."""
         self.has_events = False
         """Whether the client has printed an event."""
-        self.final_message = FinalMessage(client, has_events=self._parse_event is not None)
+        self.final_message = FinalMessage(
+            has_events=self._format.parse_event is not None,
+            streams_pieces=self._format.streams_pieces,
+            reply_end=self._format.reply_end,
+        )
+        self.pass_count: tuple[int, int] | None = None
+        """The most recently reported (passed, total) count of tests."""
         self.has_model_replied = False
         """Whether the model has responded at least once."""
         previous = previous or TranscriptSummary()
         self.usage = UsageMeter(previous.tokens, previous.cost_microusd)
         self.summary = msgspec.structs.replace(previous, last_message="", error=None)
 
-    @property
-    def client(self) -> str | None:
-        """The client whose output this parses."""
-        return self._client
-
     def feed(self, data: bytes) -> str | None:
         """Parse `data`, and return the client's current activity if it reported one."""
         activity = None
         lines = self._split_lines(data)
         self.final_message.add_plain_output_lines(lines)
-        if self._client is None:  # only the last lines of plain text matter
+        if self._format is _PLAIN_TEXT:  # only the last lines of plain text matter
             lines = [line for line in lines if line.strip(_BLANK)][-LAST_LINES:]
         for line in lines:
             activity = self._parse_line(line) or activity
@@ -175,10 +194,12 @@ class TranscriptReader:
         """
         self.feed(b"\n")
         has_given_up = 0 < exit_status < 128  # a higher status means that a signal ended it
-        if self._client and has_given_up and not (self.has_model_replied or self.summary.error):
+        is_client = self._format is not _PLAIN_TEXT
+        if is_client and has_given_up and not (self.has_model_replied or self.summary.error):
             rows = list(self._lines)
             for index in reversed(range(len(rows))):
-                if is_error_notice(rows[index]) and (kind := classify_error(rows[index])):
+                kind = classify_error(rows[index])
+                if kind and is_error_notice(rows[index], self._format.fatal_pattern):
                     self.record_error("\n".join(rows[index:]), kind)
                     break
         return self.summary
@@ -187,11 +208,13 @@ class TranscriptReader:
         text = line.strip(_BLANK)
         if not text:
             return None
-        if self._parse_event is not None and text.startswith(b"{"):
+        if self._format.parse_event is not None and text.startswith(b"{"):
             if _has_too_many_values(text):
                 return None
             try:
-                activity = self._parse_event(self, msgspec.json.decode(text, type=dict[str, Any]))
+                activity = self._format.parse_event(
+                    self, msgspec.json.decode(text, type=dict[str, Any])
+                )
             except _MALFORMED_EVENT_ERRORS:
                 pass  # not a known event, so treat it as plain text
             else:
@@ -201,17 +224,15 @@ class TranscriptReader:
 
     def _parse_plain_text(self, text: str) -> str | None:
         """Handle a line that is not an event: a plain command's output or a client's notice."""
-        pattern = None if text.startswith("{") else _RETRY_ERRORS.get(self._client or "")
-        if pattern and (error_match := re.search(pattern, text[:NOTICE_CHARS_MAX])):
+        self.pass_count = parse_pass_count(text[-SUMMARY_CHARS:]) or self.pass_count
+        notice = "" if text.startswith("{") else text[:NOTICE_CHARS_MAX]
+        if error_match := re.search(self._format.retry_pattern, notice):
             return self.record_error(next(filter(None, error_match.groups())), None)
-        if self._client == "aider":
-            parse_aider_line(self, text)
+        activity = self._format.parse_line(self, text)
         self._lines.append(sanitize_line(text))
-        if self._parse_event is None or self.summary.error is None:
+        if self._format.parse_event is None or self.summary.error is None:
             self.update_summary(last_message="\n".join(self._lines))
-        if self._parse_event is not None or (self._client and self.summary.tokens is None):
-            return None  # a notice from the client, not from its model
-        return sanitize_line(text)
+        return activity
 
     # --- Callbacks for the event parsers ---------------------------------------------------------
 
@@ -233,6 +254,7 @@ class TranscriptReader:
     def record_message(self, message: object) -> str:
         """Record a message from the model, and return it as the current activity."""
         self.has_model_replied = True
+        self.pass_count = parse_pass_count(str(message)) or self.pass_count
         self.final_message.add_message(str(message))
         self.record_last_message(message)
         return sanitize_line(message)
@@ -263,6 +285,10 @@ class TranscriptReader:
                     subject = subject.replace(f"{directory.rstrip('/')}/", "")
                 return f"{verb} {subject}"
         return f"uses {tool}"
+
+    def record_tool_output(self, text: str) -> None:
+        """Update the test count from a tool's output."""
+        self.pass_count = parse_pass_count(text[-SUMMARY_CHARS:]) or self.pass_count
 
     def record_refusal(self, call_id: object) -> str:
         """Record that the client refused a tool call, and return that as the current activity."""
@@ -325,13 +351,3 @@ _TOOL_DESCRIPTIONS: tuple[tuple[frozenset[str], str, tuple[str, ...]], ...] = (
     (frozenset({"webfetch", "web_fetch", "websearch", "google_web_search"}), "looks up",
      ("url", "query", "prompt")),
 )  # fmt: skip
-_GEMINI_RETRY = r'^Attempt \d+ failed with status .*?"message":"([^"]+)"'
-_OPENCODE_RETRY = r'\berror\.error="([^"]+)"'
-_RETRY_ERRORS: Mapping[str, str] = {
-    "acp": f"{_GEMINI_RETRY}|{_OPENCODE_RETRY}",
-    "aider": r"^(?:litellm\.\w+: )+(.+)",
-    "gemini": _GEMINI_RETRY,
-    "opencode": _OPENCODE_RETRY,
-    "qwen": _GEMINI_RETRY,
-}
-"""Patterns for the reasons to retry that some clients log outside their events."""

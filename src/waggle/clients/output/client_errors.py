@@ -30,8 +30,8 @@ _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {
 """Patterns that classify the error messages of services and clients. The first match wins."""
 _ERROR_NOTICE = (
     r"(?:\[[^]]{1,40}\] )?\[?(?:(?:API |Internal )?Error|ERROR)\b|Invalid API key|Not logged in"
-    r"|Credit balance is too low|You.ve hit your .{0,40}limit|Claude AI usage limit reached"
-    r"|Please set an Auth method|When using Gemini API|No auth type is selected"
+    r"|Credit balance is too low|You.ve hit your .{0,40}limit"
+    r"|Please set an Auth method|No auth type is selected"
     r"|Authentication (?:required|failed)"
 )
 """Matches the start of a line in which a client says why it gives up."""
@@ -62,6 +62,6 @@ def classify_error(message: str) -> ClientErrorKind | None:
     )
 
 
-def is_error_notice(line: str) -> bool:
-    """Return whether `line` has the form in which clients print a fatal error outside events."""
-    return re.match(_ERROR_NOTICE, line) is not None
+def is_error_notice(line: str, own_pattern: str) -> bool:
+    """Return whether `line` matches `own_pattern` or a usual form of a fatal error."""
+    return re.match(f"{_ERROR_NOTICE}|{own_pattern}", line) is not None

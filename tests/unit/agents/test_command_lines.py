@@ -12,18 +12,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.clients import allowed_commands, clients
-from waggle.agents.clients.clients import (
+from waggle.agents import acp, command_lines
+from waggle.agents.command_lines import (
     ARGUMENT_BYTES_MAX,
-    CLIENTS,
     AgentCommand,
-    Client,
     build_api_key_filter,
     build_launch,
     resolve_agent_spec,
 )
+from waggle.clients import CLIENTS, allowed_commands
+from waggle.clients.base import Client
 from waggle.errors import WaggleError
-from waggle.worktree.capture import is_only_schema_line_added
+from waggle.worktree.capture import is_only_client_line_added
 
 FAKE = """\
 #!{python} -IS
@@ -215,9 +215,11 @@ def test_prompt_is_not_taken_for_a_client_command(prompt: str) -> None:
 def test_schema_line_added_by_opencode_is_ignored() -> None:
     before = b'{\n  "instructions": ["AGENTS.md"]\n}\n'
     added = b'{\n  "$schema": "https://opencode.ai/config.json",\n' + before[2:]
-    assert is_only_schema_line_added(before, added)
-    assert not is_only_schema_line_added(before, added.replace(b"AGENTS", b"OTHER"))
-    assert not is_only_schema_line_added(before, before)
+    assert is_only_client_line_added("opencode.json", before, added)
+    assert not is_only_client_line_added(
+        "opencode.json", before, added.replace(b"AGENTS", b"OTHER")
+    )
+    assert not is_only_client_line_added("opencode.json", before, before)
 
 
 def test_client_presets_are_sorted_and_documented() -> None:
@@ -294,7 +296,11 @@ def test_acp_agent_gets_its_clients_keys_and_settings(
     spec: str, name: str, client: str | None
 ) -> None:
     command = resolve_agent_spec(spec)
-    assert (command.name, command.client, command.output_format) == (name, client, "acp")
+    assert (command.name, command.client, command.output_format) == (
+        name,
+        client,
+        acp.OUTPUT_FORMAT,
+    )
     launched = build_launch(command, "/init", sandboxed=False, tests=["a && b"], session="s-1")
     args = ["--allow=a && b", "--allow=a", "--allow=b", "--session=s-1", "--", *command.argv]
     assert list(launched.argv[-len(args) :]) == args
@@ -394,6 +400,6 @@ def test_agent_gets_only_its_providers_keys(spec: str, allowed: str, denied: str
 def test_logged_command_omits_the_home_directory() -> None:
     home = os.path.expanduser("~")
     spec = f"python '{home}/my agents/one.py' --keys={home}/keys /opt{home}/x"
-    logged = clients.abbreviate_home(spec)
+    logged = command_lines.abbreviate_home(spec)
     assert logged == f"python '~/my agents/one.py' --keys=~/keys /opt{home}/x"
-    assert clients.resolve_logged_spec(logged) == clients.resolve_agent_spec(spec)
+    assert command_lines.resolve_logged_spec(logged) == command_lines.resolve_agent_spec(spec)

@@ -6,15 +6,16 @@ import json
 from datetime import UTC, datetime
 
 import pytest
+from tests.support.agents.output import FORMATS
 
-from waggle.agents.clients.final_message import (
+from waggle.agents.runs.instructions import build_instructions
+from waggle.clients.output.final_message import (
     contains_question,
     drop_echoed_lines,
     find_commit_message,
     find_marked_question,
 )
-from waggle.agents.clients.transcript_parser import TranscriptReader
-from waggle.agents.runs.instructions import build_instructions
+from waggle.clients.output.transcript_parser import TranscriptReader
 
 
 @pytest.mark.parametrize(
@@ -129,7 +130,7 @@ def _build_gemini_message(text: str) -> str:
     ],
 )
 def test_the_final_message_keeps_its_lines(output_format: str | None, lines: list[str]) -> None:
-    reader = TranscriptReader(output_format, lambda: datetime.fromtimestamp(0, UTC))
+    reader = TranscriptReader(FORMATS[output_format], lambda: datetime.fromtimestamp(0, UTC))
     reader.feed("\n".join(lines).encode())
     reader.finish(0)
     assert reader.final_message.text == "one\n\ntwo"

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.support.agents.output import FORMATS
 
-from waggle.agents.clients.client_errors import ClientFailure
-from waggle.agents.clients.self_reported_tests import PassCountReader
-from waggle.agents.clients.session_files import recover_unreported_usage, supplement_summary
-from waggle.agents.clients.transcript_parser import (
+from waggle.agents.runs.session_files import read_session_files
+from waggle.clients.output.client_errors import ClientFailure
+from waggle.clients.output.transcript_parser import (
     LINE_BYTES_MAX,
     TranscriptReader,
     TranscriptSummary,
@@ -31,7 +31,7 @@ def parse_recording(
     """Feed a recorded transcript to a reader in chunks of `chunk_size` bytes."""
     data = (RECORDED / f"{recorded}.jsonl").read_bytes()
     reader = TranscriptReader(
-        recorded.partition("-")[0], lambda: NOW, directory="/home/user/project"
+        FORMATS[recorded.partition("-")[0]], lambda: NOW, directory="/home/user/project"
     )
     chunks = [data[offset : offset + chunk_size] for offset in range(0, len(data), chunk_size)]
     lines = [line for chunk in chunks if (line := reader.feed(chunk)) is not None]
@@ -89,13 +89,13 @@ def test_error_is_reported_with_the_clients_message(
 
 
 def test_client_banner_is_not_a_model_reply() -> None:
-    reader = TranscriptReader("aider", lambda: NOW)
+    reader = TranscriptReader(FORMATS["aider"], lambda: NOW)
     assert reader.feed(b"Aider v0.86.2\nRepo-map: using 1024 tokens\n") is None
     assert reader.feed(b"Tokens: 1.2k sent, 20 received.\nApplied edit to a.py\n")
 
 
 def test_transient_error_is_cleared() -> None:
-    reader = TranscriptReader("claude", lambda: NOW)
+    reader = TranscriptReader(FORMATS["claude"], lambda: NOW)
     lines = (RECORDED / "claude-busy.jsonl").read_bytes().splitlines(keepends=True)
     reader.feed(lines[1])
     assert reader.summary.error == ClientFailure(
@@ -108,13 +108,13 @@ def test_transient_error_is_cleared() -> None:
 def test_resumed_conversation_usage_is_counted_once() -> None:
     before = TranscriptSummary(tokens=80, cost_microusd=500)
     for client, tokens, cost in (("claude", 4080, 17_600), ("opencode", 4160, 13_700)):
-        reader = TranscriptReader(client, lambda: NOW, previous=before)
+        reader = TranscriptReader(FORMATS[client], lambda: NOW, previous=before)
         reader.feed((RECORDED / f"{client}-repair.jsonl").read_bytes())
         assert (reader.summary.tokens, reader.summary.cost_microusd) == (tokens, cost)
 
 
 def test_session_id_cannot_be_an_option_or_path() -> None:
-    reader = TranscriptReader("claude", lambda: NOW)
+    reader = TranscriptReader(FORMATS["claude"], lambda: NOW)
     for name in ("--dangerously-skip-permissions", "../../home", "a/b", "", "a" * 200, "a b"):
         reader.feed(json.dumps({"type": "result", "session_id": name}).encode() + b"\n")
     assert reader.summary == TranscriptSummary()
@@ -127,9 +127,10 @@ def test_summary_is_supplemented_from_the_client_home(tmp_path: Path) -> None:
         path = tmp_path / relative_path
         path.parent.mkdir(parents=True)
         path.write_text("\n".join(lines), encoding="utf-8")
-        return supplement_summary(
-            TranscriptSummary(session="s-1", error=silent), client, str(tmp_path)
-        )
+        reader = TranscriptReader(FORMATS[client], lambda: NOW)
+        reader.summary = TranscriptSummary(session="s-1", error=silent)
+        read_session_files(reader, client, str(tmp_path))
+        return reader.summary
 
     usage = '{"type":"session.usage_record","data":{"usage":{"inputTokens":100,"outputTokens":20}}}'
     turn = '{"type":"turn_context","payload":{"turn_id":"t","model":"gpt-5.5"}}'
@@ -148,13 +149,15 @@ def test_summary_is_supplemented_from_the_client_home(tmp_path: Path) -> None:
     failure = supplement_from_file("qwen", ".qwen/debug/s-1.txt", retry).error
     assert failure == ClientFailure(kind="limit", message="429 Usage limit")
     for client in ("claude", "qwen"):
-        assert supplement_summary(
-            TranscriptSummary(session="s-1"), client, str(tmp_path)
-        ) == TranscriptSummary(session="s-1")
+        reader = TranscriptReader(
+            FORMATS[client], lambda: NOW, previous=TranscriptSummary(session="s-1")
+        )
+        read_session_files(reader, client, str(tmp_path))
+        assert reader.summary == TranscriptSummary(session="s-1")
 
 
 def test_plain_command_has_a_last_message() -> None:
-    reader = TranscriptReader(None, lambda: NOW)
+    reader = TranscriptReader(FORMATS[None], lambda: NOW)
     assert reader.feed(b"one\ntwo\x1b[31m\nthr") == "two\ufffd[31m"
     summary = reader.finish(0)
     assert summary == TranscriptSummary(last_message="one\ntwo\ufffd[31m\nthr")
@@ -162,7 +165,7 @@ def test_plain_command_has_a_last_message() -> None:
 
 def read_output(client: str | None, *lines: object, exit_status: int = 0) -> TranscriptReader:
     """Return a reader that has read `lines`, each of which is an event or plain text."""
-    reader = TranscriptReader(client, lambda: NOW)
+    reader = TranscriptReader(FORMATS[client], lambda: NOW)
     for line in lines:
         reader.feed((line if isinstance(line, str) else json.dumps(line)).encode() + b"\n")
     reader.finish(exit_status)
@@ -299,9 +302,11 @@ def test_usage_of_a_terminated_client_is_recovered(
     (tmp_path / path).parent.mkdir(parents=True)
     line = json.dumps(record)
     (tmp_path / path).write_text(f"{line}\n{line}\n{line[:-2]}")
-    reader = TranscriptReader(client, lambda: NOW, previous=TranscriptSummary(session="abcdefgh-1"))
+    reader = TranscriptReader(
+        FORMATS[client], lambda: NOW, previous=TranscriptSummary(session="abcdefgh-1")
+    )
     for _ in range(2):
-        recover_unreported_usage(reader, str(tmp_path))
+        read_session_files(reader, client, str(tmp_path))
         assert (reader.summary.tokens, reader.summary.cost_microusd) == (40, microusd)
 
 
@@ -315,7 +320,7 @@ def test_line_beyond_a_limit_is_skipped(value: str) -> None:
 
 
 def test_endless_line_uses_bounded_memory() -> None:
-    reader = TranscriptReader("claude", lambda: NOW)
+    reader = TranscriptReader(FORMATS["claude"], lambda: NOW)
     for _ in range(3 * LINE_BYTES_MAX // (1 << 20)):
         reader.feed(b"x" * (1 << 20))
     assert reader.feed(b'\n{"type":"result","session_id":"s"}\n') is None
@@ -337,7 +342,7 @@ FIELDS = ("message", "item", "part", "data", "error", "session_id", "usage")
     ),
 )
 def test_no_output_breaks_the_reader(client: str | None, event: dict[str, object]) -> None:
-    reader = TranscriptReader(client, lambda: NOW)
+    reader = TranscriptReader(FORMATS[client], lambda: NOW)
     reader.feed(json.dumps(event).encode() + b"\n")
     reader.feed(json.dumps(event)[:-1].encode() + b"\n\xff\0")
     assert isinstance(reader.finish(1), TranscriptSummary)
@@ -345,13 +350,13 @@ def test_no_output_breaks_the_reader(client: str | None, event: dict[str, object
 
 @pytest.mark.parametrize("client", ["claude", "codex", "gemini", "opencode", "qwen"])
 def test_pass_count_is_read_from_tool_output(client: str) -> None:
-    reader = PassCountReader(client, lambda: NOW)
+    reader = TranscriptReader(FORMATS[client], lambda: NOW)
     log = (RECORDED / f"{client}-repair.jsonl").read_text()
     reader.feed(log.replace("passed", "= 3 failed, 41 passed in 2 s =").encode())
     assert reader.pass_count == (41, 44)
 
 
 def test_pass_count_is_read_from_earlier_plain_output() -> None:
-    reader = PassCountReader(None, lambda: NOW)
+    reader = TranscriptReader(FORMATS[None], lambda: NOW)
     assert reader.feed(b"passing 3/4\nand on it goes\n") == "and on it goes"
     assert reader.pass_count == (3, 4)

@@ -25,7 +25,6 @@ _ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
 _FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
 _QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
 _COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
-_AIDER_USAGE = re.compile(r"^Tokens: \S+ sent.*$", re.MULTILINE)
 _NOTHING = re.compile(r"\W*(none|no|n/?a|no questions?|nothing)?\W*", re.IGNORECASE)
 _CODE_OR_URL = re.compile(r"`[^`]*`|\b\w+://\S*[^\s?.,)]")
 _URL_WITH_QUESTION_MARK = re.compile(r"\b\w+://\S*\?(?!\S)")
@@ -67,8 +66,9 @@ _OFFER = re.compile(
 class FinalMessage:
     """Collects the last message of a client's model, or else the end of the plain output."""
 
-    def __init__(self, output_format: str | None, *, has_events: bool) -> None:
-        self._output_format = output_format
+    def __init__(self, *, has_events: bool, streams_pieces: bool, reply_end: str) -> None:
+        self._streams_pieces = streams_pieces
+        self._reply_end = reply_end
         self._has_events = has_events
         self._lines: deque[bytes] = deque(maxlen=PLAIN_LINES_MAX)
         self._message = ""
@@ -81,8 +81,8 @@ class FinalMessage:
                 self._lines.append(line.lstrip(b"\0")[-MESSAGE_CHARS_MAX:])
 
     def add_message(self, text: str) -> None:
-        """Keep a message of the model; Gemini CLI sends each one in pieces."""
-        before = self._message if self._is_open and self._output_format == "gemini" else ""
+        """Keep a message of the model, or the next piece of one."""
+        before = self._message if self._is_open and self._streams_pieces else ""
         self._message, self._is_open = (before + text)[-MESSAGE_CHARS_MAX:], True
 
     def close_message(self) -> None:
@@ -93,8 +93,7 @@ class FinalMessage:
     def text(self) -> str:
         """The final message, with its line breaks and without control characters."""
         text = self._message or b"\n".join(self._lines).decode(errors="replace")
-        if self._output_format == "aider":  # it prints its usage after each reply
-            text = _AIDER_USAGE.split(text)[-2:][0]
+        text = re.split(self._reply_end, text, flags=re.MULTILINE)[-2:][0]
         return strip_terminal_controls(text[-MESSAGE_CHARS_MAX:])
 
 

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from waggle.agents.clients.reset_times import parse_reset_time
+from waggle.clients.output.reset_times import parse_reset_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 

@@ -1,0 +1,34 @@
+"""The coding clients that waggle knows. No other package names one.
+
+base              the `Client` interface; declare one in a module and add it to `CLIENTS`
+files             the part of that interface that describes settings and logins
+providers         the hosts and API keys of the model providers, which clients share
+allowed_commands  the commands that a client may run without a sandbox
+output/           parsing and rendering what clients print
+
+Every other module declares one client.
+"""
+
+from __future__ import annotations
+
+from waggle.clients.aider import AIDER
+from waggle.clients.base import Client
+from waggle.clients.claude import CLAUDE
+from waggle.clients.codex import CODEX
+from waggle.clients.copilot import COPILOT
+from waggle.clients.cursor import CURSOR
+from waggle.clients.gemini import GEMINI
+from waggle.clients.opencode import OPENCODE
+from waggle.clients.qwen import QWEN
+
+CLIENTS: tuple[Client, ...] = (AIDER, CLAUDE, CODEX, COPILOT, CURSOR, GEMINI, OPENCODE, QWEN)
+
+CLIENTS_BY_NAME = {client.name: client for client in CLIENTS}
+SETUP_PRESETS = {client.name: client.setup for client in CLIENTS if client.setup}
+"""The presets, by the names that `waggle init --agent` accepts."""
+_UNKNOWN_CLIENT = Client(name="", program="", vendor="", base_args=(), source="", note="")
+
+
+def get_client(name: str | None) -> Client:
+    """Return the client `name`, or the defaults that apply to any other command if that is None."""
+    return _UNKNOWN_CLIENT if name is None else CLIENTS_BY_NAME[name]

@@ -1,0 +1,13 @@
+"""Parsing and rendering what clients print.
+
+transcript_parser    reads output in the `OutputFormat` that a client declares
+transcript_render    formats a transcript for people
+events               helpers for the parsers of JSON events
+acp_events           parses the output of `acp_client`
+client_errors        classifies a client's errors
+reset_times          when a usage limit ends
+refusals             the tool calls that a client refused to run
+usage_meter          adds up a run's tokens and cost
+final_message        collects an agent's final message
+self_reported_tests  test counts as an agent reports them
+"""

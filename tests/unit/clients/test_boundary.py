@@ -1,0 +1,74 @@
+"""Adding a client changes only its module and the registry, so no other code may name one."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import waggle
+from waggle.clients import CLIENTS, CLIENTS_BY_NAME
+
+SOURCE = Path(waggle.__file__).parent
+CLIENT_MODULES = {f"clients/{name.replace('-', '_')}.py" for name in CLIENTS_BY_NAME}
+EXEMPT = {
+    "clients/__init__.py",
+    # Some providers' hosts and keys have the name of their client.
+    "clients/providers.py",
+    # The released option `share --claude`.
+    "commands/shared_files/claude_memory.py",
+    "commands/shared_files/share.py",
+    "onboarding/claude_memory.py",
+}
+# Databases and protocols have cursors too.
+NAMES = "|".join(name.replace("-", "[-_]") for name in CLIENTS_BY_NAME if name != "cursor")
+MENTION = re.compile(
+    rf"(?<![a-z])({NAMES})(?![a-z])|(?<!\w)\.cursor|clients\.cursor", re.IGNORECASE
+)
+EXAMPLE = re.compile(r"\bwaggle [a-z]+ ")
+"""Matches an example of a command line, which has to name some agent."""
+
+
+def iter_mentions(source: str) -> Iterator[str]:
+    """Yield the names, strings and comparisons in `source` that refer to a client."""
+    nodes = list(ast.walk(ast.parse(source)))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    for node in nodes:
+        if isinstance(node, ast.Compare):
+            values = (part.value for part in ast.walk(node) if isinstance(part, ast.Constant))
+            yield from (str(value) for value in values if value in CLIENTS_BY_NAME)
+        elif node not in docstrings:
+            texts = (
+                str(value) for _, value in ast.iter_fields(node) if type(value) in {str, bytes}
+            )
+            yield from (text for text in texts if MENTION.search(text) and not EXAMPLE.search(text))
+
+
+def test_only_its_module_and_the_registry_name_a_client() -> None:
+    mentions = {
+        name: list(iter_mentions(path.read_text(encoding="utf-8")))
+        for path in SOURCE.rglob("*.py")
+        if (name := path.relative_to(SOURCE).as_posix()) not in CLIENT_MODULES | EXEMPT
+    }
+    assert {name: found for name, found in mentions.items() if found} == {}
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        'if name == "cursor": pass',
+        'paths = [".gemini/settings.json"]',
+        "from waggle.clients.codex import CODEX",
+        "def parse_aider_line(): pass",
+    ],
+)
+def test_mention_of_a_client_is_found(source: str) -> None:
+    assert list(iter_mentions(source))
+
+
+def test_every_client_has_its_own_module() -> None:
+    assert len(CLIENT_MODULES) == len(CLIENTS)
+    assert all((SOURCE / name).is_file() for name in CLIENT_MODULES)
