@@ -7,26 +7,21 @@ import runpy
 import sys
 
 BENCHMARKS = {
-    "speed": ("speed", "commands, logs and sync, compared with plain SQLite and git"),
-    "queue": ("queue_runs", "the time that the merge queue adds to the agents' work"),
+    "speed": ("speed", "the cost of commands, appends and a large log"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),
     "services": ("services", "the cost and the isolation of a PostgreSQL server for every run"),
     "forge": ("forge", "API requests to GitHub, GitLab and Gitea, when idle and for each task"),
-    "limits": ("limits", "how cost grows with the input, and the cost of refusing too much"),
     "coordination": ("coordination", "per-device logs compared with a coordinator"),
     "replay": ("replay", "replay the commits of a clone through `waggle work`"),
     "replay-table": ("replay.table", "turn the result files of `replay` into its page"),
     "applications": ("applications", "correct and breaking changes in small applications"),
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
-    "honest": ("honest", "how often test isolation affects an honest commit"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),
     "question": ("ranking.question", "the value of one tie-breaking question"),
     "projects": ("projects", "races in third-party projects, without configuration"),
     "clients": ("clients", "real coding clients against a scripted model"),
     "shared-files": ("shared_files", "lines lost when several programs edit one file"),
-    "effects": ("effects", "run-once effects and locks while processes are killed"),
-    "repair": ("repair", "which bugs the demo's agents can fix"),
 }
 """The module and the description of each benchmark, by name."""
 

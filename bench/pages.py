@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[1]
 BEGIN, END = "<!-- results -->", "<!-- /results -->"
 
 
 def get_page(name: str) -> Path:
     """Return the path of the page for the benchmark `name`."""
-    return Path(__file__).resolve().parents[1] / "docs" / "benchmarks" / f"{name}.md"
+    return ROOT / "docs" / "benchmarks" / f"{name}.md"
 
 
 def read_results(page: Path) -> str:

@@ -28,7 +28,6 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import NamedTuple
 
-from bench.pages import get_page, write_results
 from coverage import CoverageData
 from tools.faults import Fault, list_faults
 
@@ -302,9 +301,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     mutants = sample_mutants(arguments.count, arguments.seed)
-    text = format_results_table(mutants, find_survivors(mutants))
-    sys.stdout.write(text)
-    write_results(get_page("mutants"), text)
+    sys.stdout.write(format_results_table(mutants, find_survivors(mutants)))
 
 
 if __name__ == "__main__":

@@ -4,6 +4,6 @@
 - `attempts.py`, `outages.py`: the random inputs of a simulated queue run
 - `view.py`, `simulation.py`: the simulation
 - `figures.py`, `plots.py`: statistics and plots over many runs
-- `real.py`, `raft.py`, `chains.py`: validation with real workers, etcd and repair agents
+- `real.py`, `raft.py`, `devices.py`: validation with real workers and etcd
 - `article.py`: renders `article.md` with the results
 """

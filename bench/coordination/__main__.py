@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from bench.coordination import article, chains, plots, raft, real
+from bench.coordination import article, plots, raft, real
 from bench.coordination.attempts import AttemptPool, draw_attempt_pool, read_recorded_attempts
 from bench.coordination.figures import (
     CHECKS,
@@ -46,7 +46,6 @@ def measure_real_systems(measured: article.Measured, pool: AttemptPool) -> None:
             for cut in real.CUTS
             for number, seed in enumerate(real.SEEDS)
         ]
-    measured.chains = chains.measure_strategies()
 
 
 def simulate_recorded_attempts(directory: Path, nights: int) -> dict[str, Estimate]:
@@ -64,11 +63,9 @@ def write_article(out: Path, measured: article.Measured, pool: AttemptPool, coun
     facts = article.Facts(
         model=compute_figures(nights),
         measured=measured,
-        once=article.parse_effects_page(article.EFFECTS_PAGE.read_text("utf-8")),
     )
     tables = {
         "protocols": article.format_protocol_table(nights),
-        "chains": article.format_strategy_table(measured.chains),
         "real": article.format_validation_table(measured.real),
         "rates": article.format_rate_table(),
     }
@@ -100,9 +97,7 @@ def main() -> None:
     parser.add_argument(
         "--data", type=Path, help="a directory with recorded attempts (attempts.csv.gz)"
     )
-    parser.add_argument(
-        "--real", action="store_true", help="also run real workers, etcd and repair agents"
-    )
+    parser.add_argument("--real", action="store_true", help="also run real workers and etcd")
     parser.add_argument("--out", type=Path, default=OUT)
     options = parser.parse_args()
     if options.nights < NIGHTS and options.out == OUT:

@@ -6,7 +6,6 @@ against the figures, and nothing is written if one does not hold.
 
 from __future__ import annotations
 
-import math
 import re
 import textwrap
 from collections.abc import Callable, Mapping, Sequence
@@ -15,15 +14,12 @@ from pathlib import Path
 from msgspec import Struct
 
 from bench.coordination import attempts
-from bench.coordination.chains import BUDGET_STRATEGIES, Row
 from bench.coordination.figures import CUTS, FULL, ROWS, Estimate, Simulations
 from bench.coordination.protocols import APPEND
 from bench.coordination.raft import Raft
 from bench.coordination.real import Agreement, sum_by_offline_share
-from bench.pages import get_page
 
 TEXT = Path(__file__).with_name("article.md")
-EFFECTS_PAGE = get_page("effects")
 _PLACEHOLDER = re.compile(r"\{(!|table: )?(\w+)(~?)\}")
 COLUMNS = 110
 NEGLIGIBLE_DIFFERENCE = 4.0
@@ -39,7 +35,6 @@ class Measured(Struct, kw_only=True, omit_defaults=True):
 
     real: list[Agreement] = []
     raft: Raft | None = None
-    chains: list[Row] = []
     recorded: dict[str, Estimate] = {}
     """The number of correct candidates with the recorded attempts, by protocol."""
 
@@ -49,24 +44,6 @@ class Facts(Struct, frozen=True, kw_only=True):
 
     model: Mapping[str, Estimate]
     measured: Measured
-    once: Mapping[str, int]
-
-
-def parse_effects_page(page: str) -> dict[str, int]:
-    """Parse the effects benchmark's counts: total, in doubt, repeated, and runners killed."""
-    rows = re.findall(r"^\| (.+?) \| ([\d,]+) \|$", page, re.MULTILINE)
-    totals = dict.fromkeys(("effects", "doubt", "twice", "killed"), 0)
-    for label, text in rows:
-        count = int(text.replace(",", ""))
-        if "happened" in label:
-            totals["effects"] += count
-            totals["doubt"] += count if "in doubt" in label else 0
-            totals["twice"] += count if label.endswith(" times") else 0
-        elif label == "runners killed":
-            totals["killed"] = count
-    if not totals["effects"] or not totals["killed"]:
-        raise ValueError("docs/benchmarks/effects.md has no figures; run `python -m bench effects`")
-    return totals
 
 
 # --- claims --------------------------------------------------------------------------------------
@@ -75,30 +52,6 @@ def parse_effects_page(page: str) -> dict[str, int]:
 def _is_negligible(difference: Estimate) -> bool:
     """Return whether the whole confidence interval of a difference is negligible."""
     return max(abs(difference.low), abs(difference.high)) < NEGLIGIBLE_DIFFERENCE
-
-
-def _select_largest_budget(rows: Sequence[Row], *, differ: bool) -> list[Row]:
-    """Return the rows with the largest budget, in table order."""
-    largest = max(row.budget for row in rows)
-    return [row for row in rows if row.budget == largest and row.differ is differ]
-
-
-def _compute_z_score(first: Row, second: Row) -> float:
-    """Return by how many standard deviations `first` solves more tasks than `second`."""
-    share = (first.right + second.right) / (first.tasks + second.tasks)
-    deviation = math.sqrt(max(share * (1 - share), 1e-9) * (1 / first.tasks + 1 / second.tasks))
-    return (first.right / first.tasks - second.right / second.tasks) / deviation
-
-
-def _group_correct_by_strategy(rows: Sequence[Row]) -> list[list[int]]:
-    """Return the correct counts of each strategy, in column order."""
-    return [[row.right for row in rows if row.way == way] for way in BUDGET_STRATEGIES]
-
-
-def _compute_parallel_advantage(rows: Sequence[Row], *, differ: bool) -> float:
-    """Return by how many standard deviations three parallel agents beat one long attempt."""
-    long, _, parallel, _ = _select_largest_budget(rows, differ=differ)
-    return _compute_z_score(parallel, long)
 
 
 CLAIMS: Mapping[str, Callable[[Facts], bool]] = {
@@ -123,22 +76,6 @@ CLAIMS: Mapping[str, Callable[[Facts], bool]] = {
     "join_no_better": lambda facts: _is_negligible(facts.model["gain_join"]),
     "late_loses": lambda facts: facts.model["late_lost"].low > 0,
     "quick_loses": lambda facts: facts.model["quick_lost"].low > facts.model["late_lost"].high,
-    "never_twice": lambda facts: facts.once["twice"] == 0,
-    "short_wins": lambda facts: _compute_parallel_advantage(facts.measured.chains, differ=True) > 2,
-    "alike_loses": lambda facts: (
-        _compute_parallel_advantage(facts.measured.chains, differ=False) < -2
-    ),
-    "told_helps": lambda facts: all(
-        informed > other
-        for other, informed in zip(
-            *_group_correct_by_strategy(facts.measured.chains)[-2:], strict=True
-        )
-    ),
-    "wrong_stays": lambda facts: (
-        max(row.wrong for row in facts.measured.chains)
-        - min(row.wrong for row in facts.measured.chains)
-        < 0.05 * facts.measured.chains[0].tasks
-    ),
     "real_agrees": lambda facts: all(
         abs(row.compute_deviation(0)) <= 1 for row in sum_by_offline_share(facts.measured.real)
     ),
@@ -192,26 +129,6 @@ def format_protocol_table(nights: Simulations) -> str:
     return _format_table(head, rows)
 
 
-def format_strategy_table(rows: Sequence[Row]) -> str:
-    """Return the table of strategies for spending a budget."""
-    columns = [
-        (budget, differ)
-        for differ in (True, False)
-        for budget in sorted({row.budget for row in rows})
-    ]
-    cells_by_strategy: dict[str, list[str]] = {}
-    for budget, differ in columns:
-        for row in rows:
-            if (row.budget, row.differ) == (budget, differ):
-                cells_by_strategy.setdefault(row.way, []).append(f"{row.right} · {row.wrong}")
-    head = [f"correct · wrong of {rows[0].tasks}"]
-    head += [
-        f"{'different' if differ else 'identical'} agents, {budget} tries"
-        for budget, differ in columns
-    ]
-    return _format_table(head, [[way, *cells] for way, cells in cells_by_strategy.items()])
-
-
 def format_validation_table(agreements: Sequence[Agreement]) -> str:
     """Return the table that compares real queue runs with the model."""
     rows = []
@@ -246,7 +163,6 @@ def render_article(
         **{f"recorded_{name}": value for name, value in facts.measured.recorded.items()},
     }
     replacements = {name: str(value) for name, value in values.items()}
-    replacements |= {f"once_{name}": f"{count:,}" for name, count in facts.once.items()}
     replacements["nights"] = str(nights)
     if raft := facts.measured.raft:
         replacements |= {

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
+from tests.support.ledger.servers import find_free_port
 
-from bench.effects.servers import find_free_port
 from bench.speed.timing import report_progress
 from waggle.errors import WaggleError
 from waggle.ledger.etcd_backend import EtcdLedger

@@ -23,9 +23,9 @@ from statistics import mean, median, stdev
 from msgspec import Struct, structs
 
 from bench.coordination.attempts import Attempt, AttemptPool
+from bench.coordination.devices import Devices
 from bench.coordination.simulation import RandomInputs, Setting, Simulation, draw_inputs
 from bench.coordination.view import Checks
-from bench.queue_runs.devices import Devices
 from bench.speed.timing import report_progress
 
 SPEED = 60.0

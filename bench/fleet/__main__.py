@@ -15,10 +15,7 @@ from bench.pages import get_page, write_results_section
 PAGE = get_page("fleet")
 SECTIONS: tuple[str, ...] = (
     # Each is a module of this package whose `measure(work_dir, quick)` returns a page section.
-    "writers",
     "simulation",
-    "branch_tests",
-    "handover",
     "retired",
 )
 

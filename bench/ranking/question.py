@@ -28,8 +28,7 @@ from random import Random
 import msgspec
 from msgspec import Struct
 
-from bench.pages import get_page, write_results
-from bench.speed.child import ROOT
+from bench.pages import ROOT, get_page, write_results
 from waggle.git.locate import find_repository
 from waggle.ranking.tiebreak import find_best_question
 from waggle.sandbox import backend

@@ -1,115 +1,136 @@
-"""Measure waggle's speed.
-
-    python -m bench speed [--out docs/benchmarks/speed.md] [--work DIR]
-    python -m bench speed --quick --out FILE
-
-This writes the results, with their plots in the same directory.
-`--quick` uses small sizes that only show that everything runs.
-"""
+"""Measure the cost of commands, appends and a large log: `python -m bench speed [--quick]`."""
 
 from __future__ import annotations
 
 import argparse
+import json
 import os
+import random
+import resource
+import sys
 import tempfile
-import time
+from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
-from bench.pages import get_page, write_results
-from bench.speed import (
-    appending,
-    check_overhead,
-    commands,
-    contention,
-    fixtures,
-    machine_info,
-    once_effects,
-    pack_size,
-    plots,
-    race_overhead,
-    ranking_reads,
-    rebuild,
-    scaling,
-    shared_state,
-    sync,
-    vote_logs,
-    web_ui,
-)
-from bench.speed.child import ROOT
-from bench.speed.sizes import FULL, QUICK, Sizes
-from bench.speed.table import Section
+from bench.pages import ROOT, get_page, write_results
+from bench.speed import fixtures
+from bench.speed.commands import WAGGLE, run_process
+from bench.speed.machine_info import format_machine_info
+from bench.speed.timing import Samples, make_timer, measure_alternately, report_progress
+from waggle.ranking.votes import Vote
+from waggle.space import Draft
 
-_QUICK_WARNING = "These are small sizes that only show that everything runs."
-OUT = get_page("speed")
+CANDIDATES, VOTER_GROUPS = 50, 20
+HANDSHAKE = {
+    "jsonrpc": "2.0", "id": 1, "method": "initialize",
+    "params": {"protocolVersion": "2025-11-25", "clientInfo": {"name": "bench"}},
+}  # fmt: skip
 
 
-def run_benchmarks(sizes: Sizes, work: Path, out: Path) -> list[Section]:
-    """Run all measurements in new directories under `work`, and save the plots next to `out`."""
-    appends, packs = (part.measure(sizes, work) for part in (appending, pack_size))
-    steps = vote_logs.build_vote_logs(sizes, work)
-    rebuilds, times = rebuild.measure(sizes, steps)
-    choices, reads = ranking_reads.measure(sizes, steps, work)
-    read = next(step for step in steps if step.votes == sizes.goal_vote_count)
-    processes = commands.measure(sizes, read, work)
-    test_runs = [
-        part.measure(sizes, work) for part in (check_overhead, race_overhead, scaling, web_ui)
-    ]
-    syncs = sync.measure(sizes, steps, work)
-    states = shared_state.measure(sizes, work)
-    effects = [part.measure(sizes, work) for part in (once_effects, contention)]
-    counts = [step.votes for step in steps]
-    axes = ("votes in the log", "time to read a ranking, ms")
-    plots.draw_plot(out.with_name(choices.plot), counts, reads, scale=1e-3, axes=axes)
-    axes = ("committed entries", "time to rebuild the view, s")
-    plots.draw_plot(out.with_name(rebuilds.plot), counts, times, scale=1.0, axes=axes)
-    return [appends, choices, rebuilds, packs, processes, *test_runs, *syncs, *states, *effects]
+def measure_cpu_s(argv: Sequence[str | Path], directory: Path, stdin: str = "") -> float:
+    """Run a program, and return the processor time of it and its children."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    run_process(argv, directory, stdin=stdin)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def summarize_goals(sections: list[Section]) -> list[str]:
-    """Return lines that say how many goals were met and which were missed."""
-    judged = [row for section in sections for row in section.rows if row.goals]
-    missed = [row.label for row in judged if not row.meets_goals]
-    headline = f"{len(judged) - len(missed)} of {len(judged)} rows with a goal met it."
-    return [headline, *(["", "Missed:", "", *(f"- {label}" for label in missed)] if missed else [])]
+def create_voted_store(directory: Path, voters: int) -> fixtures.Poll:
+    """Create a store with one task, in which each voter has voted on every candidate."""
+    with fixtures.open_space(fixtures.create_repository(directory)) as space:
+        poll = fixtures.create_poll(space, 1, CANDIDATES, voters, VOTER_GROUPS)
+        for votes in poll.iter_rounds(random.Random(1)):
+            space.write(votes)
+        space.commit_journal()
+        space.refresh_view()
+    return poll
+
+
+def measure_large_log(store: Path) -> Iterator[tuple[str, float]]:
+    """Yield the processor time of each command that reads the whole log of `store`."""
+    hub, device = store.with_name("hub.git"), store.with_name("device")
+    fixtures.run_git(store.parent, "init", "--quiet", "--bare", hub.name)
+    for directory in (store, fixtures.create_repository(device)):
+        fixtures.run_git(directory, "remote", "add", "origin", str(hub))
+    run_process((WAGGLE, "sync"), store)
+    yield "`waggle verify`", measure_cpu_s((WAGGLE, "verify"), store)
+    yield "`waggle rebuild`", measure_cpu_s((WAGGLE, "rebuild"), store)
+    first_read_s = sum(measure_cpu_s((WAGGLE, name), device) for name in ("sync", "tasks"))
+    yield "`waggle sync` and the first read on a new device", first_read_s
+
+
+def measure_commands(store: Path, poll: fixtures.Poll, repetitions: int) -> dict[str, Samples]:
+    """Return the processor time of small commands, and of starting Python for comparison."""
+    measure = partial(measure_cpu_s, directory=store)
+    timers = {
+        '`python -c "import sqlite3"`': partial(measure, (sys.executable, "-c", "import sqlite3")),
+        "`waggle task list`": partial(measure, (WAGGLE, "task", "list")),
+        "`waggle vote`": partial(measure, (WAGGLE, "vote", poll.candidates[0][0], "--up")),
+        "`waggle choose`": partial(measure, (WAGGLE, "choose", poll.tasks[0])),
+    }
+    return dict(zip(timers, measure_alternately(repetitions, *timers.values()), strict=True))
+
+
+def measure_mcp(store: Path, repetitions: int) -> dict[str, Samples]:
+    """Return the processor time of an MCP handshake, and of importing the official SDK."""
+    server, sdk = measure_alternately(
+        repetitions,
+        partial(measure_cpu_s, (WAGGLE, "mcp"), store, json.dumps(HANDSHAKE) + "\n"),
+        partial(measure_cpu_s, (sys.executable, "-c", "import mcp"), store),
+    )
+    return {"`waggle mcp`: start, handshake and exit": server, '`python -c "import mcp"`': sdk}
+
+
+def measure_appends(store: Path, poll: fixtures.Poll, repetitions: int) -> dict[str, Samples]:
+    """Return the elapsed time of a durable append, and of a plain insert of the same bytes."""
+    vote = Vote(candidate=poll.candidates[0][0], score=100)
+    plain = fixtures.PlainSqlite(store.with_name("plain.db"))
+    line = fixtures.encode_vote(fixtures.ANN, vote).encoded
+    with fixtures.open_space(store) as space:
+        append, insert = measure_alternately(
+            repetitions,
+            make_timer(partial(space.append, Draft(body=vote), fixtures.ANN)),
+            make_timer(partial(plain.insert, line)),
+        )
+    plain.db.close()
+    return {"One durable append in a running process": append, "One durable SQLite insert": insert}
+
+
+def format_section(title: str, unit: str, rows: dict[str, Samples]) -> str:
+    """Return a heading and a table with one figure for each row."""
+    lines = (f"| {label} | {samples} | {samples.n} |" for label, samples in rows.items())
+    return "\n".join([f"## {title}", "", f"| | {unit} | Runs |", "|---|---|---|", *lines])
 
 
 def main() -> None:
-    """Run the measurements, then write and print the document."""
+    """Run the measurements, print them and update the page."""
     parser = argparse.ArgumentParser(
-        prog="python -m bench speed", description="Measure waggle's speed."
-    )
-    parser.add_argument("--quick", action="store_true", help="use small sizes (requires --out)")
-    parser.add_argument(
-        "--out", type=Path, help="output document (default: docs/benchmarks/speed.md)"
+        prog="python -m bench speed", description="Measure commands, appends and a large log."
     )
     parser.add_argument(
-        "--work",
-        type=Path,
-        default=ROOT / "build",
-        help=(
-            "directory for test repositories, on a local disk rather than in memory (default: "
-            "build/)"
-        ),
+        "--quick", action="store_true", help="use small sizes, and leave the page unchanged"
     )
-    options = parser.parse_args()
-    if options.quick and options.out is None:
-        parser.error("--quick results are not worth documenting; choose another file with --out")
-    out: Path = (options.out or OUT).resolve()
-    started, load = time.monotonic(), os.getloadavg()[0]
-    for directory in (out.parent, options.work):
-        directory.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=options.work) as name:
-        work = Path(name).resolve()
-        fixtures.isolate_environment(work)
-        sections = run_benchmarks(QUICK if options.quick else FULL, work, out)
-        machine = machine_info.format_machine_info(work, load)
-    command = "python -m bench speed --quick" if options.quick else "python -m bench speed"
-    provenance = f"Measured with `{command}` in {time.monotonic() - started:.0f} s."
-    warning = [_QUICK_WARNING, ""] if options.quick else []
-    head = [provenance, "", *warning, *machine, "", *summarize_goals(sections), ""]
-    text = "\n".join([*head, *(line for section in sections for line in section.format_markdown())])
-    write_results(out, text)
+    is_quick, load = parser.parse_args().quick, os.getloadavg()[0]
+    voters, commands, starts, appends = (2, 1, 1, 1) if is_quick else (2_000, 9, 3, 200)
+    (ROOT / "build").mkdir(exist_ok=True)  # /tmp may be in memory, where durable writes are free
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as name:
+        work_dir, store = Path(name), Path(name, "store")
+        fixtures.isolate_environment(work_dir)
+        report_progress(f"writing {voters * CANDIDATES:,} votes")
+        poll = create_voted_store(store, voters)
+        large_log = {label: Samples((seconds,)) for label, seconds in measure_large_log(store)}
+        sections = [
+            "\n".join(format_machine_info(work_dir, load)),
+            format_section("Commands", "CPU time", measure_commands(store, poll, commands)),
+            format_section("MCP", "CPU time", measure_mcp(store, starts)),
+            format_section("Appending", "Elapsed time", measure_appends(store, poll, appends)),
+            format_section(f"A log of {voters * CANDIDATES:,} votes", "CPU time", large_log),
+        ]
+    text = "\n\n".join(sections)
     print(text)
+    if not is_quick:
+        write_results(get_page("speed"), text)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import os
 import random
 import sqlite3
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -77,12 +77,6 @@ class PlainSqlite:
     def insert(self, line: bytes) -> None:
         """Insert one line durably."""
         self.db.execute("INSERT INTO entry(line) VALUES(?)", (line,))
-
-    def insert_all(self, lines: Sequence[bytes]) -> None:
-        """Insert lines in one durable transaction."""
-        self.db.execute("BEGIN IMMEDIATE")
-        self.db.executemany("INSERT INTO entry(line) VALUES(?)", [(line,) for line in lines])
-        self.db.execute("COMMIT")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

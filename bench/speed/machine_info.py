@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pygit2
 
+from bench.pages import ROOT
 from bench.speed import fixtures
-from bench.speed.child import ROOT
 from waggle.commands.device.init import get_filesystem_type
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from statistics import median, quantiles
+from statistics import median
 from time import perf_counter
 
 _TIME_UNITS = ((1.0, "s"), (1e-3, "ms"), (1e-6, "µs"), (1e-9, "ns"))
@@ -52,24 +52,9 @@ class Samples:
         """The median, which is the reported figure."""
         return median(self.values)
 
-    @property
-    def p99(self) -> Samples:
-        """The 99th percentile, as a single sample."""
-        if self.n == 1:
-            return self
-        return Samples((quantiles(self.values, n=100, method="inclusive")[98],), self.unit)
-
     def convert(self, function: Callable[[float], float], unit: str) -> Samples:
         """Return the same samples converted to another unit."""
         return Samples(tuple(function(value) for value in self.values), unit)
-
-    def per_item(self, count: int) -> Samples:
-        """Convert seconds for `count` items into seconds per item."""
-        return self.convert(lambda seconds: seconds / count, self.unit)
-
-    def to_rate(self, count: int, unit: str = "entries/s") -> Samples:
-        """Convert seconds for `count` items into items per second."""
-        return self.convert(lambda seconds: count / seconds, unit)
 
     def __str__(self) -> str:
         if self.n == 1:

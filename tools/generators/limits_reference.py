@@ -14,7 +14,7 @@ _INTRODUCTION = """\
 Written by `make generate` from the constants in the code; do not edit.
 
 waggle refuses input beyond these limits with an error that states the limit, unless a section says
-otherwise. [Limits and scaling](../benchmarks/limits.md) measures what a refusal costs."""
+otherwise."""
 
 _REPORTS = "testrunner.ecosystems.reporter_env"
 _FACT_IMPORT = "commands.facts.import_export"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from bench.__main__ import BENCHMARKS
 from bench.cheats.without import MEASURES
-from bench.pages import BEGIN, END, get_page, read_results, write_results, write_results_section
+from bench.pages import get_page, read_results, write_results, write_results_section
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -25,21 +25,6 @@ def test_benchmark_starts_by_name_and_has_a_page(name: str) -> None:
     assert process.returncode == 0, process.stderr
     assert process.stdout.startswith(f"usage: python -m bench {name}")
     assert read_results(get_page(name.removesuffix("-table")))
-
-
-def test_unknown_benchmark_lists_the_known_ones() -> None:
-    process = run_bench("nonsense")
-    assert process.returncode == 2
-    assert "shared-files" in process.stderr
-
-
-def test_results_replace_only_their_block(tmp_path: Path) -> None:
-    page = tmp_path / "page.md"
-    page.write_text("# Title\n\nBefore.\n")
-    write_results(page, "one")
-    page.write_text(page.read_text() + "After.\n")
-    write_results(page, "two")
-    assert page.read_text() == f"# Title\n\nBefore.\n\n{BEGIN}\n\ntwo\n\n{END}\nAfter.\n"
 
 
 def test_section_replaces_only_itself(tmp_path: Path) -> None:

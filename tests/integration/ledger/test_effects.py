@@ -10,12 +10,12 @@ from typing import Any
 
 import msgspec
 import pytest
-from bench.effects.effects import ALLOWED_OUTCOMES, ENGINES, Engine, Trial
-from bench.effects.servers import find_free_port, has_etcd
 from tests.conftest import FakeClock, git
 from tests.support.crash.harness import make_seeded_random
+from tests.support.ledger.effect_trial import ALLOWED_OUTCOMES, ENGINES, Engine, Trial
 from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device, create_hub
+from tests.support.ledger.servers import find_free_port, has_etcd
 
 from waggle.errors import WaggleError
 from waggle.ledger import factory

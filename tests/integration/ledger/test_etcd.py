@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
-from bench.effects.servers import has_etcd, run_etcd
+from tests.support.ledger.servers import has_etcd, run_etcd
 
 from waggle.errors import WaggleError
 from waggle.ledger.etcd_backend import PASSWORD_VARIABLE, EtcdLedger

@@ -7,10 +7,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from bench.effects.races import race_for_locks
 from tests.conftest import FakeClock, rebind_key_to_journal
 from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device, create_hub
+from tests.support.ledger.lock_races import race_for_locks
 
 from waggle.errors import WaggleError
 from waggle.git import transport

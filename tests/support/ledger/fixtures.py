@@ -5,9 +5,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from bench.effects.servers import has_etcd, run_etcd
 from tests.support.ledger import ledger_hosts
 from tests.support.ledger.ledger_hosts import Device, create_hub
+from tests.support.ledger.servers import has_etcd, run_etcd
 
 from waggle.ledger import factory
 from waggle.system import now_ms

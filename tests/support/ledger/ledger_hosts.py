@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from bench.effects.servers import find_free_port, run_server
 from tests.conftest import git
+from tests.support.ledger.servers import find_free_port, run_server
 
 from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository

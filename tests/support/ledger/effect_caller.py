@@ -1,6 +1,6 @@
 """A device that requests effects while faults are injected at random.
 
-    python -m bench.effects.caller REPOSITORY COUNTER SEED KEY...
+    python -m tests.support.ledger.effect_caller REPOSITORY COUNTER SEED KEY...
 
 It exits when every key is done or in doubt. Its agent requests a few effects at a time and is
 sometimes killed. Its runners are also killed, or suspended for a while. Each fault is a row in
@@ -15,7 +15,8 @@ import signal
 import sys
 import time
 
-from bench.effects import faulty_runner
+from tests.support.ledger import faulty_runner
+
 from waggle.errors import WaggleError
 from waggle.ledger import command
 from waggle.ledger.once import OnceRequest, compute_command_digest

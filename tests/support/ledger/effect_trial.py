@@ -14,7 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from bench.effects.servers import find_free_port, run_etcd
+from tests.support.ledger.servers import find_free_port, run_etcd
+
 from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
 from waggle.ledger import effects, factory
@@ -113,7 +114,9 @@ class Trial:
 
     def _start_caller(self, device: Path, keys: Sequence[str]) -> subprocess.Popen[bytes]:
         args = (device, self.counter, self._rng.getrandbits(32), *keys)
-        return subprocess.Popen([sys.executable, "-m", "bench.effects.caller", *map(str, args)])
+        return subprocess.Popen(
+            [sys.executable, "-m", "tests.support.ledger.effect_caller", *map(str, args)]
+        )
 
     def _inject_outages(self, rng: random.Random) -> None:
         """Make the ledger's host briefly unreachable at random intervals."""

@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Barrier
 
-from bench.effects.effects import open_space
+from tests.support.ledger.effect_trial import open_space
+
 from waggle.errors import WaggleError
 from waggle.ledger import factory
 from waggle.ledger.locks import Lock

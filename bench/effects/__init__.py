@@ -1,1 +1,0 @@
-"""A benchmark that checks that effects run at most once while processes are killed."""

@@ -1,1 +1,0 @@
-"""Benchmarks of a queue run with many tasks on one branch."""
