@@ -325,11 +325,9 @@ def test_written_line_is_found_by_reading_one_segment(
         space.commit_journal()
     original_read, read = SegmentReader.read_segment, list[str]()
 
-    def record_read(
-        logs: SegmentReader, oid: str, name: str, replica: str, commit: bytes | None = None
-    ) -> Segment:
+    def record_read(logs: SegmentReader, oid: str, name: str, replica: str) -> Segment:
         read.append(oid)
-        return original_read(logs, oid, name, replica, commit)
+        return original_read(logs, oid, name, replica)
 
     monkeypatch.setattr(SegmentReader, "read_segment", record_read)
     for n, item in enumerate(written):
