@@ -37,11 +37,10 @@ from waggle.workqueue.scheduling import leaderboard
 
 @contextmanager
 def use_simple_path() -> Iterator[None]:
-    """Check every signature, fold each segment alone and skip no log."""
+    """Check every signature and fold each segment alone."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(segments, "SIGNING_KEYS_MAX", 0)
         patch.setattr(updater, "FOLD_BATCH_ENTRIES", 1)
-        patch.setattr(updater, "SETTLED_DIGEST_LOGS_MIN", 2**62)
         yield
 
 
@@ -68,7 +67,6 @@ def test_the_view_equals_that_of_the_simple_path_after_every_step(
     scenario, random = generate_scenario(seed), Random(seed)
     world.clock.now = scenario.now_ms
     fast, simple = (make_courier(world, name, scenario) for name in ("fast", "simple"))
-    monkeypatch.setattr(updater, "SETTLED_DIGEST_LOGS_MIN", 1)
     monkeypatch.setattr(updater, "FOLD_BATCH_ENTRIES", random.choice((5, 2048)))
     other_process = world.open_memory_space(fast.space.repository)
     for _ in range(20):

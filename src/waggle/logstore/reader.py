@@ -11,7 +11,6 @@ from waggle.errors import DamagedError, WaggleError
 from waggle.log import chain
 from waggle.log.chain import Head, Link, Refusal
 from waggle.store.journal import Journal
-from waggle.utils.ids import blake2b
 
 if TYPE_CHECKING:
     from waggle.git.repo import Repo
@@ -76,14 +75,6 @@ class LogReader:
                 oid, seq = replica_ends[0] if replica_ends else (None, 0)
                 ends[replica] = [(oid, max(seq, head.seq))]
         return dict(ends)
-
-    def hash_log_ends(self) -> str:
-        """Return this replica's id, a space, and a digest of all that `get_log_ends` depends on."""
-        self.journal.reload_replica()
-        buffered, own_head = self.live_buffer.get_heads(), self.journal.get_head(self.space)
-        tips = self.journal.describe_tips(self.space)
-        text = f"{own_head} {sorted(buffered.items())} {tips}"
-        return f"{self.journal.replica} {blake2b(text.encode(), digest_size=16).hexdigest()}"
 
     def read_histories(self, replica: str) -> list[list[Link]]:
         """Return each complete history of a log. There is more than one only after a fork."""

@@ -342,11 +342,6 @@ class Journal:
             self._cached_tips = key, self._query_all_tips(space)
         return dict(self._cached_tips[1])
 
-    def describe_tips(self, space: str) -> str:
-        """Return a text that changes with any tip. It is much cheaper than `get_all_tips`."""
-        query = "SELECT group_concat(oid || seq) FROM tip WHERE space=?"
-        return self.db.execute(query, (space,)).fetchone()[0] or ""
-
     def _query_all_tips(self, space: str) -> dict[str, list[Tip]]:
         tips_by_replica: dict[str, list[Tip]] = {}
         for replica, *tip in self.db.execute(

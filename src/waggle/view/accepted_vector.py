@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import sqlite3
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 
 SCHEMA = """
 CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
@@ -14,21 +13,9 @@ ACCEPTED_SEQ_JOIN_SQL = "LEFT JOIN (SELECT replica, seq AS accepted FROM admitte
 """Adds the column `accepted` to a table of replicas: the last accepted seq, or NULL."""
 
 
-def select_for_replicas(
-    db: sqlite3.Connection, query: str, replicas: Collection[str] | None
-) -> sqlite3.Cursor:
-    """Run an unfiltered `query` for `replicas`, or for all if that is None, in replica order."""
-    if replicas is None:
-        return db.execute(f"{query} ORDER BY replica")
-    only = "WHERE replica IN (SELECT value FROM json_each(?))"
-    return db.execute(f"{query} {only} ORDER BY replica", (json.dumps([*replicas]),))
-
-
-def iter_accepted_heads(
-    db: sqlite3.Connection, replicas: Collection[str] | None = None
-) -> Iterator[tuple[str, int, str, int]]:
+def iter_accepted_heads(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
     """Return `(replica, seq, id, timestamp)` for the last accepted entry of each log."""
-    return select_for_replicas(db, "SELECT replica, seq, id, at FROM admitted", replicas)
+    return db.execute("SELECT replica, seq, id, at FROM admitted ORDER BY replica")
 
 
 def get_accepted_seqs(db: sqlite3.Connection) -> dict[str, int]:

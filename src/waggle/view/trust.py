@@ -22,7 +22,7 @@ from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.utils.clock import MILLIS_MAX, is_in_future
 from waggle.view import pools
-from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL, select_for_replicas
+from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.pools import InvitedDevice
 
 if TYPE_CHECKING:
@@ -444,11 +444,6 @@ def encode_log_ends(ends: LogEnds) -> str:
     return " ".join(f"{oid or ''}:{seq}" for oid, seq in ends)
 
 
-def load_scanned_ends(db: sqlite3.Connection) -> dict[str, str]:
-    """Return the encoded ends that each log had when it was last scanned, by replica."""
-    return dict(db.execute("SELECT replica, ends FROM scanned"))
-
-
 def count_unaccepted_entries(db: sqlite3.Connection) -> dict[str, int]:
     """Return the number of scanned entries that are not accepted, for each log that has any."""
     # Only a limit, the time or a fork holds entries back. The cast stops at the first end.
@@ -464,12 +459,10 @@ def list_replicas_with_future_entries(db: sqlite3.Connection) -> list[str]:
     return [replica for (replica,) in db.execute("SELECT replica FROM scanned WHERE wakes > 0")]
 
 
-def load_scans(
-    db: sqlite3.Connection, replicas: Collection[str] | None = None
-) -> dict[str, LogScan]:
-    """Return the latest scan of all logs or of those of `replicas`, by replica."""
+def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
+    """Return the latest scan of each log, by replica."""
     query = "SELECT replica, seq, id, at, ends, reach, admits, wakes, forked FROM scanned"
-    rows = select_for_replicas(db, query, replicas)
+    rows = db.execute(f"{query} ORDER BY replica")
     return {
         replica: LogScan(
             head=Head(seq, entry_id, timestamp),

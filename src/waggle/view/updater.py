@@ -8,7 +8,7 @@ every fold simple. Every entry, accepted or not, is also scanned for trust decis
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -144,8 +144,6 @@ FOLD_PASSES_MAX = 64
 """The most consecutive passes over the logs. Each further one follows a new discovery."""
 FOLD_BATCH_ENTRIES = 2048
 """Entries of several logs are folded together up to this number: each batch has a fixed cost."""
-SETTLED_DIGEST_LOGS_MIN = 100
-"""From this many logs on, one digest shows that the view is current, instead of a check of each."""
 
 
 class _ReappendedEntries(Struct, frozen=True):
@@ -186,8 +184,6 @@ class _LogBookkeeping(Struct, frozen=True):
     moved: Mapping[str, str]
     scans: dict[str, LogScan]
     admitted: dict[str, Head]
-    is_partial: bool
-    """Whether `scans` and `admitted` cover only the logs that changed since the view settled."""
 
 
 class ViewUpdater:
@@ -238,11 +234,6 @@ class ViewUpdater:
         """Return whether the view may be missing entries that are available locally."""
         if not self.view.is_schema_current():
             return True
-        if (digest := self.view.get_settled_digest()) and digest == self.reader.hash_log_ends():
-            self.forked = self._has_future_entries = False
-            return False
-        if digest:
-            return True
         scans, decisions = trust.load_scans(self.view.db), trust.load_decisions(self.view.db)
         self._update_fork_and_future_flags(scans)
         wall_ms, logs = self._now_ms(), self.get_log_ends()
@@ -275,34 +266,22 @@ class ViewUpdater:
             with self.view.transaction():
                 if from_scratch:
                     self.view.clear()
-                is_partial = self._bookkeeping is not None and self._bookkeeping.is_partial
-                if is_partial or self.view.get_data_version() != self._bookkeeping_version:
+                if self.view.get_data_version() != self._bookkeeping_version:
                     self._bookkeeping = None
-                source_version = self._get_source_version()
                 self._fold_until_stable()
                 self._update_fork_and_future_flags(self._get_bookkeeping().scans)
-                self.view.set_settled_digest(self._compute_settled_digest(source_version))
                 view_version = self.view.get_data_version()
         except FaultyEntryError:
             return self._fold_in_transaction(from_scratch=from_scratch, skip_faulty=True)
         self._bookkeeping_version = view_version
         return view_version
 
-    def _compute_settled_digest(self, source_version: tuple[int, ...]) -> str:
-        """Return the digest of the logs just folded from `source_version`, or "" if none is due."""
-        bookkeeping = self._get_bookkeeping()
-        is_small = not bookkeeping.is_partial and len(bookkeeping.scans) < SETTLED_DIGEST_LOGS_MIN
-        if is_small or self.forked or self._has_future_entries:
-            return ""
-        digest = self.reader.hash_log_ends()
-        return digest if self._get_source_version() == source_version else ""
-
     def _fold_until_stable(self) -> None:
         """Fold the new entries, or all entries again if history has changed."""
         moved: dict[str, str] = {}
-        for number in range(FOLD_PASSES_MAX):
+        for _ in range(FOLD_PASSES_MAX):
             try:
-                has_new_decision = self._fold_all_logs(moved, is_first_pass=not number)
+                has_new_decision = self._fold_all_logs(moved)
                 if self.view.tables.refresh_operators():
                     raise HistoryChangedError(
                         self.journal.replica
@@ -359,41 +338,17 @@ class ViewUpdater:
     def _get_bookkeeping(self) -> _LogBookkeeping:
         """Return the view's bookkeeping about the logs. Call this within a transaction."""
         if self._bookkeeping is None:
-            self._bookkeeping = self._load_bookkeeping(None)
+            self._bookkeeping = _LogBookkeeping(
+                trust.load_decisions(self.view.db),
+                self.view.get_reappended_ids(),
+                trust.load_scans(self.view.db),
+                self.view.get_accepted_heads(),
+            )
         return self._bookkeeping
 
-    def _load_bookkeeping(self, replicas: Collection[str] | None) -> _LogBookkeeping:
-        """Load the bookkeeping about `replicas`, or about all logs if that is None."""
-        return _LogBookkeeping(
-            trust.load_decisions(self.view.db),
-            self.view.get_reappended_ids(),
-            trust.load_scans(self.view.db, replicas),
-            self.view.get_accepted_heads(replicas),
-            is_partial=replicas is not None,
-        )
-
-    def _narrow_to_changed_logs(self, logs: dict[str, LogEnds]) -> dict[str, LogEnds]:
-        """Return those of `logs` that a first pass must look at, and load their bookkeeping.
-
-        In a settled view, nothing waits for a time or a fork's resolution, and every trust decision
-        has been applied. Only a log with other ends can then have anything new.
-        """
-        if not self.view.get_settled_digest().startswith(f"{self.journal.replica} "):
-            return logs
-        scanned = trust.load_scanned_ends(self.view.db)
-        changed = {
-            replica: ends
-            for replica, ends in logs.items()
-            if scanned.pop(replica, None) != trust.encode_log_ends(ends)
-        }
-        self._bookkeeping = self._load_bookkeeping([*changed, *scanned])
-        return changed
-
-    def _fold_all_logs(self, moved: Mapping[str, str], *, is_first_pass: bool) -> bool:
+    def _fold_all_logs(self, moved: Mapping[str, str]) -> bool:
         """Fold the accepted entries of all logs once. Return whether any decision is new."""
         wall_ms, logs = self._now_ms(), self.get_log_ends()
-        if is_first_pass:
-            logs = self._narrow_to_changed_logs(logs)
         bookkeeping = self._get_bookkeeping()
         moves, scans = bookkeeping.moved, bookkeeping.scans
         copies = _ReappendedEntries(

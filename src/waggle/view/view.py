@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import os
 import sqlite3
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from importlib import import_module
@@ -323,8 +323,8 @@ class View:
             self._data_version = None
             raise
 
-    def get_accepted_heads(self, replicas: Collection[str] | None = None) -> dict[str, Head]:
-        rows = accepted_vector.iter_accepted_heads(self.db, replicas)
+    def get_accepted_heads(self) -> dict[str, Head]:
+        rows = accepted_vector.iter_accepted_heads(self.db)
         return {
             replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
         }
@@ -335,16 +335,6 @@ class View:
     def set_accepted_head(self, replica: str, head: Head) -> None:
         """Advance the accepted vector, in the transaction that folded the entries up to `head`."""
         accepted_vector.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
-
-    def get_settled_digest(self) -> str:
-        """Return the digest of the log ends up to which everything is folded, or "" if unknown."""
-        row = self.db.execute("SELECT value FROM meta WHERE name='settled'").fetchone()
-        return row[0] if row else ""
-
-    def set_settled_digest(self, digest: str) -> None:
-        """Store the value for `get_settled_digest`. Call this within a transaction."""
-        if digest != self.get_settled_digest():
-            self.db.execute("INSERT OR REPLACE INTO meta VALUES('settled', ?)", (digest,))
 
     def get_reappended_ids(self) -> dict[str, str]:
         """Map the id of each entry that was appended again to its original id."""
@@ -367,7 +357,6 @@ class View:
         for table in plain_tables:
             if table != "meta":
                 self.db.execute(f'DELETE FROM "{table}"')
-        self.set_settled_digest("")
         self.db.execute("UPDATE meta SET value = value + 1 WHERE name='cleared'")
         self.tables.refresh_caches()
 

@@ -1,4 +1,4 @@
-"""`status` does not read rows for each retired worker and finished task."""
+"""Once the view is current, `status` does not read rows for each retired worker and finished task."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from bench.fleet.retired import create_fleet
 
 from waggle.cli.main import main
 from waggle.commands.status import summary
-from waggle.view.updater import SETTLED_DIGEST_LOGS_MIN
+from waggle.view.updater import ViewUpdater
 
-FEW, MANY = SETTLED_DIGEST_LOGS_MIN, SETTLED_DIGEST_LOGS_MIN + 7
+FEW, MANY = 20, 27
 
 
 def count_status_rows(lead: Path) -> int:
@@ -30,6 +30,8 @@ def count_status_rows(lead: Path) -> int:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(lead)
+        assert main(["status"]) == 0
+        patch.setattr(ViewUpdater, "update_view", lambda _updater: None)
         patch.setattr(sqlite3, "connect", connect_and_record)
         assert main(["status"]) == 0
     return len(rows)

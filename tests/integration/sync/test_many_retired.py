@@ -12,7 +12,6 @@ from tests.integration.sync.test_archive import Fleet
 from waggle.log import sshsig
 from waggle.logstore import archive, segments
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
-from waggle.view import updater
 from waggle.view.view import View
 
 LOGS = 12
@@ -86,17 +85,3 @@ def test_a_commit_that_changes_after_it_was_verified_is_checked_again(
     monkeypatch.setattr(space.objects, "read_bytes", lambda *_: changed)
     with pytest.raises(InvalidSegmentError, match="does not match"):
         logs.read_segment(oid, space.name, forger.replica)
-
-
-def test_an_append_makes_a_settled_view_look_at_one_log(
-    world: World, hub: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(updater, "SETTLED_DIGEST_LOGS_MIN", LOGS)
-    fleet = Fleet(world, hub)
-    archive_forged_logs(fleet)
-    fleet.sync(fleet.lead)
-    fleet.lead.refresh_view()
-    world.add_task(fleet.lead)
-    looks = count_calls(monkeypatch, updater, "compute_trust_limits")
-    assert world.open_space(fleet.lead.repository).compute_digest()[1][fleet.lead.replica].seq == 1
-    assert len(looks) == 1
