@@ -298,15 +298,12 @@ class LiveBufferWriter(LiveBuffer):
             f"journal_size_limit={WAL_BYTES_MAX}",
             use_wal=True,
         )
-        self._totals: tuple[int, int] | None = None
-        """The total buffered bytes and the latest turn, or None until they are computed."""
 
     # --- the file --------------------------------------------------------------------------
 
     def _open(self) -> sqlite3.Connection:
         self._db = self._file.open()
         self._inode, self._open_count = os.stat(self.path).st_ino, self._open_count + 1
-        self._totals = None
         return self._db
 
     @contextmanager
@@ -318,11 +315,9 @@ class LiveBufferWriter(LiveBuffer):
         try:
             yield db
             db.execute("COMMIT")
-        except BaseException:
-            self._totals = None
+        finally:
             if db.in_transaction:
                 db.execute("ROLLBACK")
-            raise
 
     def run_with_recovery(self, operation: Callable[[], T]) -> T:
         """Run `operation`. If the file is corrupt, recreate it and run `operation` again.
@@ -359,8 +354,7 @@ class LiveBufferWriter(LiveBuffer):
         """Store the new buffered range of a log."""
         if state.is_new and state.tip is None:
             self._evict_unknown_logs(db)
-        total, turn = self._get_total_bytes_and_last_turn(db)
-        self._totals = total + line_range.size - state.line_range.size, turn + 1
+        (turn,) = db.execute("SELECT coalesce(max(turn), 0) FROM run").fetchone()
         row = (
             state.log[1],
             line_range.base,
@@ -398,7 +392,6 @@ class LiveBufferWriter(LiveBuffer):
         """Delete everything that is buffered for a log."""
         for table in ("line", "ahead", "run"):
             db.execute(f"DELETE FROM {table} WHERE replica=?", (replica,))  # noqa: S608 - constant table names
-        self._totals = None
 
     def save_pending_head(
         self, db: sqlite3.Connection, state: LogStateLike, head: SignedHead
@@ -417,7 +410,7 @@ class LiveBufferWriter(LiveBuffer):
 
     def evict_to_fit(self, db: sqlite3.Connection, state: LogStateLike, size: int) -> None:
         """Evict other logs until `size` more bytes fit."""
-        if self._get_total_bytes_and_last_turn(db)[0] + size <= TOTAL_BYTES_MAX:
+        if self._count_bytes(db) + size <= TOTAL_BYTES_MAX:
             return
         rows = db.execute(
             "SELECT replica FROM run WHERE replica<>? AND bytes>0 ORDER BY turn", (state.log[1],)
@@ -425,7 +418,7 @@ class LiveBufferWriter(LiveBuffer):
         in_git = self._get_replicas_in_git()
         for (replica,) in sorted(rows, key=lambda row: row[0] in in_git):
             self.delete_log(db, replica)
-            if self._get_total_bytes_and_last_turn(db)[0] + size <= TOTAL_BYTES_MAX:
+            if self._count_bytes(db) + size <= TOTAL_BYTES_MAX:
                 return
 
     def _evict_unknown_logs(self, db: sqlite3.Connection) -> None:
@@ -442,8 +435,5 @@ class LiveBufferWriter(LiveBuffer):
         except sqlite3.Error as error:
             raise translate_sqlite_error(error, self.journal.path) from error
 
-    def _get_total_bytes_and_last_turn(self, db: sqlite3.Connection) -> tuple[int, int]:
-        if self._totals is None:
-            row = db.execute("SELECT total(bytes), max(turn) FROM run").fetchone()
-            self._totals = int(row[0]), row[1] or 0
-        return self._totals
+    def _count_bytes(self, db: sqlite3.Connection) -> int:
+        return int(db.execute("SELECT total(bytes) FROM run").fetchone()[0])
