@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from msgspec import Struct
 
 from waggle.catalog.tools import TOOLS, Syntax
+from waggle.clients import CLIENTS
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, redaction, variables
@@ -20,18 +21,6 @@ from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
 
 SETTINGS_BYTES_MAX = 1024 * 1024
 """A larger file is not searched for credentials, so it is withheld whole."""
-_CLIENT_FILES = (
-    ".claude/settings.local.json", ".claude/settings.json", ".mcp.json", ".codex/config.toml",
-    ".cursor/mcp.json", ".gemini/settings.json", ".gemini/.env", ".qwen/settings.json",
-    ".qwen/.env", ".aider.conf.yml", "opencode.json", "opencode.jsonc",
-)  # fmt: skip
-"""The settings of agent clients in a project that may hold a token."""
-_FILE_VARIABLES = {
-    name: syntax
-    for tool in TOOLS.values()
-    for syntax, names in tool.file_variables.items()
-    for name in names
-}
 _VARIABLE_REFERENCE = re.compile(r"\$\{?(?:env\.)?([A-Za-z_]\w*)")
 _PATH_SETTING = re.compile(
     r"(?:(?:ca|cert|key)_?file(?:path)?|cainfo|cert|ssl_verify|truststore|find-links"
@@ -231,7 +220,7 @@ def find_client_settings(root: str, ignored_paths: Iterable[str]) -> list[str]:
     """Return the clients' settings files among `ignored_paths`, which may name their directory."""
     paths = set()
     for path in ignored_paths:
-        for name in _CLIENT_FILES:
+        for name in (name for client in CLIENTS for name in client.files.secret_files):
             if f"/{path}".endswith(f"/{name}"):
                 paths.add(os.path.join(root, path))
             elif os.path.basename(path) == os.path.dirname(name):
