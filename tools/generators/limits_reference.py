@@ -92,9 +92,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     ),
     "Files of clients and tools": (
         (
-            "Nothing is refused here. waggle does not look for other files and variables that a\n"
+            "waggle warns that it does not look for other files and variables that a\n"
             "larger settings file or script needs, so pass those with `--readable` and `--env`.\n"
-            "A larger file of a tool's settings is withheld. Usage beyond the limit is not counted."
+            "A larger file of a tool's settings is withheld. Usage beyond the limit is not counted,\n"
+            "with a warning."
         ),
         {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",

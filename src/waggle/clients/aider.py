@@ -23,6 +23,12 @@ _STATUS = re.compile(
     r"|Tokens: (?P<sent>[\d.]+)(?P<k>k?) sent.*? (?P<got>[\d.]+)(?P<g>k?) received\."
     r"(?: Cost: \$(?P<cost>[\d.]+) message)?"
 )
+_NOTICE_PATTERN = (
+    r"(Added|Restored|Detected|Note:|Warning|Cur working dir|Git working dir|Cost estimates"
+    r"|Initial repo scan|Scanning repo|Repo-map|Unable to|Skipping|Tokens:|https?:|\u2500)"
+    r"|.*\(Y\)es/\(N\)o|\S+$"
+)
+"""Matches what Aider itself prints between its banner and a reply, such as a file's name."""
 
 
 def _parse_status(reader: TranscriptReader, text: str) -> None:
@@ -46,6 +52,7 @@ def _parse_status(reader: TranscriptReader, text: str) -> None:
 
 def _parse_line(reader: TranscriptReader, text: str) -> str | None:
     _parse_status(reader, text)
+    reader.is_past_banner |= text.startswith("Repo-map:")
     return None if reader.summary.tokens is None else sanitize_line(text)  # it is only a banner
 
 
@@ -61,7 +68,6 @@ AIDER = Client(
         "--no-check-update",
         "--no-show-release-notes",
         "--no-pretty",
-        "--no-stream",
     ),
     auto_test_args=lambda test: ("--auto-test", "--test-cmd", test),
     resume_args=("--restore-chat-history",),
@@ -75,6 +81,7 @@ AIDER = Client(
     package="aider-chat",
     output=OutputFormat(
         parse_line=_parse_line,
+        notice_pattern=_NOTICE_PATTERN,
         retry_pattern=r"^(?:litellm\.\w+: )+(.+)",
         reply_end=r"^Tokens: \S+ sent.*$",
     ),

@@ -36,7 +36,7 @@ sys.exit(int(os.environ["FAKE_EXIT"]))
 
 SANDBOXED_ARGS = {
     "aider": "--yes-always --no-auto-commits --no-dirty-commits --no-gitignore --no-check-update"
-    " --no-show-release-notes --no-pretty --no-stream",
+    " --no-show-release-notes --no-pretty",
     "claude": "-p --output-format stream-json --verbose --dangerously-skip-permissions",
     "codex": "exec --json -c allow_login_shell=false --dangerously-bypass-approvals-and-sandbox -",
     "copilot": "--no-ask-user --output-format json --allow-all-tools --allow-all-paths",

@@ -19,6 +19,7 @@ from waggle.agents.client_config.homes import resolve_user_path
 from waggle.clients import CLIENTS, get_client
 from waggle.clients.files import ClientConfig
 from waggle.sandbox import host_tools
+from waggle.utils.text import format_size
 
 DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
 """A larger settings file is passed on, but not searched for references."""
@@ -90,7 +91,7 @@ class _Collector:
             self._load_document(path)
         self._load_arguments(argv)
         dotenv_path = self._find_nearest_dotenv()
-        dotenv = references.parse_dotenv(_read_text(dotenv_path, DOCUMENT_BYTES_MAX))
+        dotenv = references.parse_dotenv(self._read_or_warn(dotenv_path, DOCUMENT_BYTES_MAX))
         config.environ = {**dotenv, **config.environ}
         pairs = [*config.environ.items(), *((keys[-1], text) for _, (keys, text) in self._settings)]
         config.summary = "\n".join(f"{name}={value}" for name, value in pairs if value)
@@ -118,6 +119,17 @@ class _Collector:
 
     def _resolve(self, relative_path: str) -> str:
         return resolve_user_path(self.home, self.user_environ, relative_path)
+
+    def _read_or_warn(self, path: str, bytes_max: int) -> str:
+        """Return the text of `path`, or nothing and record a problem if it is too large."""
+        text = _read_text(path, bytes_max)
+        if text is None:
+            self.config.problems.append(
+                f"{path} is larger than {format_size(bytes_max)}, so waggle did not search it for "
+                f"what {self.client} needs. If it needs other files or variables, pass them with "
+                "--readable PATH and --env NAME."
+            )
+        return text or ""
 
     def _expand_glob(self, pattern: str) -> dict[str, str]:
         """Return the host's path for each home-relative path that `pattern` matches."""
@@ -156,13 +168,13 @@ class _Collector:
         if path.endswith(".md"):
             self._enqueue(path, is_trusted=path not in self._tracked)
         elif os.path.basename(path) == ".env":
-            variables = references.parse_dotenv(_read_text(path, DOCUMENT_BYTES_MAX))
+            variables = references.parse_dotenv(self._read_or_warn(path, DOCUMENT_BYTES_MAX))
             self._settings += [(path, (("env", name), text)) for name, text in variables.items()]
             if path not in self._tracked:
                 self.config.environ = {**variables, **self.config.environ}
         elif path.endswith(_SETTINGS_SUFFIXES) and "credentials" not in os.path.basename(path):
             self._visited.add(path)
-            self._load_settings(path, _read_text(path, DOCUMENT_BYTES_MAX))
+            self._load_settings(path, self._read_or_warn(path, DOCUMENT_BYTES_MAX))
 
     def _load_settings(self, source: str, text: str) -> None:
         try:
@@ -287,7 +299,7 @@ class _Collector:
 
     def _follow_script(self, path: str, *, is_trusted: bool) -> None:
         """Pass the programs that a script runs, and the files next to it that it names."""
-        text = _read_text(path, SCRIPT_BYTES_MAX)
+        text = self._read_or_warn(path, SCRIPT_BYTES_MAX)
         self.config.withheld_variables.update(dict.fromkeys(references.find_variables(text), path))
         # What follows `$(dirname "$0")` or a similar expression is relative to the script.
         relative = [word.lstrip("/") for word in re.findall(r"[\w./-]+", text)]
@@ -315,7 +327,7 @@ class _Collector:
                 self._withhold(named, path)
 
     def _follow_instructions(self, path: str, *, is_trusted: bool) -> None:
-        text = _read_text(path, DOCUMENT_BYTES_MAX)
+        text = self._read_or_warn(path, DOCUMENT_BYTES_MAX)
         for command in references.find_frontmatter_commands(text):
             self._follow_command(path, command, is_trusted=is_trusted)
         for name in references.find_imports(text):
@@ -348,7 +360,7 @@ class _Collector:
                 config.paths.add(path)
         # An AWS profile or a Google workload identity can take its credential from elsewhere.
         for path in filter(os.path.isfile, [*config.home_files.values(), *config.paths]):
-            text = _read_text(path, SCRIPT_BYTES_MAX)
+            text = _read_text(path, SCRIPT_BYTES_MAX) or ""  # a cloud's own files are smaller
             for command in re.findall(r"^credential_process *= *(.+)", text, re.MULTILINE):
                 self._follow_command(path, command, is_trusted=True)
                 config.problems.append(
@@ -417,11 +429,13 @@ def _is_code_project(directory: str) -> bool:
     return any(os.path.isfile(os.path.join(directory, name)) for name in _PROJECT_MARKERS)
 
 
-def _read_text(path: str, bytes_max: int) -> str:
-    """Return a text file's content, or "" if it is unreadable, binary or too large."""
+def _read_text(path: str, bytes_max: int) -> str | None:
+    """Return a file's text, "" if it is unreadable or binary, or None if it is too large."""
     try:
         with open(path, "rb") as file:
-            data = b"" if os.fstat(file.fileno()).st_size > bytes_max else file.read()
+            data = file.read(bytes_max + 1)
     except OSError:  # the installer names it
         return ""
-    return "" if b"\0" in data else data.decode("utf-8-sig", errors="replace")
+    if b"\0" in data:
+        return ""
+    return None if len(data) > bytes_max else data.decode("utf-8-sig", errors="replace")

@@ -182,7 +182,9 @@ class Conversation:
                         await exited.wait()
         if stop_reason is not None:  # whatever the client printed while it was being stopped
             self.reader.record_error(stop_reason.message, stop_reason.kind, stop_reason.until_ms)
-        await asyncio.to_thread(read_session_files, self.reader, self._command.client, home)
+        client = self._command.client
+        for warning in await asyncio.to_thread(read_session_files, self.reader, client, home):
+            on_warning(warning)
         self._log_usage()
 
     def _explain_silence(self, silence_s: float) -> ClientFailure:

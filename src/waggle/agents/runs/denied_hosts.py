@@ -30,7 +30,9 @@ class DeniedHosts:
 
     def append_to_note(self, note: str) -> str:
         """Return the `note` of a run that has no candidate to show the denied hosts on."""
-        return f"{note}\n{describe_denied_hosts(self.hosts)}".lstrip() if self.hosts else note
+        denials = describe_denied_hosts(self.hosts) if self.hosts else ""
+        # A summary shows only the last line, which must keep the reason why the run ended.
+        return "; ".join(filter(None, (note, denials)))
 
     def _add(self, host: str) -> None:
         if host not in self.hosts and len(self.hosts) < DENIED_HOSTS_MAX:

@@ -129,7 +129,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
             process.remove_pid_file(pid_file)
             services.raise_for_failure(log_path, was_stopped=process_end.timed_out)
         finally:
-            answer = _read_answer(spec, tree, log_path, process_end, answer_file)
+            answer = _read_answer(spec, tree, log_path, process_end, answer_file, on_warning)
             on_answer(answer)
     finally:
         gateway.close()
@@ -175,7 +175,12 @@ def _build_start_and_stdin(
 
 
 def _read_answer(
-    spec: str, tree: Worktree, log_path: str, process_end: ProcessEnd, answer_file: str | None
+    spec: str,
+    tree: Worktree,
+    log_path: str,
+    process_end: ProcessEnd,
+    answer_file: str | None,
+    on_warning: Callable[[str], object],
 ) -> ClientAnswer:
     command = command_lines.resolve_agent_spec(spec)
     file_content = (
@@ -186,7 +191,8 @@ def _read_answer(
     reader = _FullTranscriptReader(command.output_format)
     reader.replay_log(log_path)
     reader.finish(process_end.exit)
-    read_session_files(reader, command.client, tree.home)
+    for warning in read_session_files(reader, command.client, tree.home):
+        on_warning(warning)
     if file_content is not None:
         content = file_content
     elif reader.messages:

@@ -75,6 +75,8 @@ class OutputFormat(Struct, frozen=True, kw_only=True):
     """Finds, in a group, a reason to retry that the client logs outside its events."""
     fatal_pattern: str = "(?!)"
     """Matches a line in which the client gives up, if client_errors.py does not know its form."""
+    notice_pattern: str = ""
+    """If replies are streamed as plain text, matches the client's own lines after its banner."""
     reply_end: str = "(?!)"
     """Matches the line that follows each reply in plain text."""
     streams_pieces: bool = False
@@ -130,6 +132,8 @@ class TranscriptReader:
         self._lines: deque[str] = deque(maxlen=LAST_LINES)
         self.has_final_usage = False
         """Whether the client has printed the usage that it reports just before it exits."""
+        self.is_past_banner = False
+        """Whether a client that prints plain text has started, according to its `parse_line`."""
         self.has_events = False
         """Whether the client has printed an event."""
         self.final_message = FinalMessage(
@@ -154,7 +158,14 @@ class TranscriptReader:
             lines = [line for line in lines if line.strip(_BLANK)][-LAST_LINES:]
         for line in lines:
             activity = self._parse_line(line) or activity
+        # A slow model may need minutes for its first line.
+        self._detect_reply(self._partial_line[:NOTICE_CHARS_MAX].decode(errors="replace").strip())
         return activity
+
+    def _detect_reply(self, text: str) -> None:
+        """Record that the model responds if `text` is part of a reply that is streamed as text."""
+        if text and self.is_past_banner and not re.match(self._format.notice_pattern, text):
+            self.has_model_replied = True
 
     def _split_lines(self, data: bytes) -> list[bytes]:
         """Return the lines that `data` completes, without those that are too long."""
@@ -228,6 +239,7 @@ class TranscriptReader:
         notice = "" if text.startswith("{") else text[:NOTICE_CHARS_MAX]
         if error_match := re.search(self._format.retry_pattern, notice):
             return self.record_error(next(filter(None, error_match.groups())), None)
+        self._detect_reply(notice)
         activity = self._format.parse_line(self, text)
         self._lines.append(sanitize_line(text))
         if self._format.parse_event is None or self.summary.error is None:
