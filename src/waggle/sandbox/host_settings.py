@@ -21,6 +21,12 @@ from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
 
 SETTINGS_BYTES_MAX = 1024 * 1024
 """A larger file is not searched for credentials, so it is withheld whole."""
+_FILE_VARIABLES = {
+    name: syntax
+    for tool in TOOLS.values()
+    for syntax, names in tool.file_variables.items()
+    for name in names
+}
 _VARIABLE_REFERENCE = re.compile(r"\$\{?(?:env\.)?([A-Za-z_]\w*)")
 _PATH_SETTING = re.compile(
     r"(?:(?:ca|cert|key)_?file(?:path)?|cainfo|cert|ssl_verify|truststore|find-links"
