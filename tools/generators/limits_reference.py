@@ -94,8 +94,8 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         (
             "waggle warns that it does not look for other files and variables that a\n"
             "larger settings file or script needs, so pass those with `--readable` and `--env`.\n"
-            "A larger file of a tool's settings is withheld. Usage beyond the limit is not counted,\n"
-            "with a warning."
+            "A larger file of a tool's settings is withheld. Usage beyond the limit is not\n"
+            "counted, with a warning."
         ),
         {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",

@@ -26,7 +26,7 @@ def read_session_files(reader: TranscriptReader, client: str | None, home: str) 
             if len(parts[-1]) > SESSION_FILE_BYTES_MAX:
                 warnings.append(
                     f"only the first {format_size(SESSION_FILE_BYTES_MAX)} of {client}'s session "
-                    f"file {sanitize_line(path)} were read, so its usage may be higher than recorded"
+                    f"file {sanitize_line(path)} were read, so its usage may be higher than shown"
                 )
         return b"\n".join(parts).decode(errors="replace")
 
