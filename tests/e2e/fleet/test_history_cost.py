@@ -1,4 +1,4 @@
-"""Once the view is current, `status` does not read rows for each retired worker and finished task."""
+"""With a current view, `status` does not read rows for each retired worker and finished task."""
 
 from __future__ import annotations
 
