@@ -20,6 +20,7 @@ from tests.support.race.workspace import WAIT_TIMEOUT_S, wait_until
 
 import waggle
 from waggle.api import fork_guard, fork_safe_sqlite
+from waggle.commands.context import Context
 from waggle.utils.sqlite import hold_lock
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork.*:DeprecationWarning")
@@ -210,6 +211,30 @@ def test_fork_is_safe_while_threads_use_spaces(
     assert statuses == [0] * 20
     assert len(space.fact.get("forks").registers) == 20
     assert space.journal.get_head("main")[0] == 20 + len(acknowledged)
+
+
+def test_child_can_use_a_property_that_a_thread_was_computing(
+    space: waggle.Space, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fork_guard, "WAIT_S", 0)
+    started, forked = threading.Event(), threading.Event()
+    compute_agent = Context.agent.func
+
+    def compute_agent_slowly(context: Context) -> object:
+        if not started.is_set():
+            started.set()
+            forked.wait()
+        return compute_agent(context)
+
+    monkeypatch.setattr(Context.agent, "func", compute_agent_slowly)
+    with ThreadPoolExecutor(1) as threads:
+        adding = threads.submit(space.fact.add, "thread", "a", "x")
+        try:
+            assert started.wait(WAIT_TIMEOUT_S)
+            assert run_forked(partial(space.fact.add, "child", "a", "x")) == 0
+        finally:
+            forked.set()
+        adding.result()
 
 
 def test_child_can_take_a_lock_that_was_held_at_the_fork(space: waggle.Space) -> None:
