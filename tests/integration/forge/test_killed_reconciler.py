@@ -26,6 +26,7 @@ from tests.support.forge.busy_round import (
 from tests.support.forge.devices import Device, create_devices
 from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.memory import ForgeState, MemoryForge
+from tests.support.soak import IS_SOAK
 
 from waggle.forge.lease import LEASE_S, ForgeLease
 from waggle.ledger.effects import CLOCK_SKEW_MS
@@ -34,6 +35,7 @@ from waggle.utils.polling import iter_poll_intervals
 pytestmark = pytest.mark.timeout(1800)  # each test runs dozens of rounds
 
 EXPIRY_MS = LEASE_S * 1000 + CLOCK_SKEW_MS
+RESTARTS = ("same device", "other device")
 PROJECT_ROOT = Path(__file__).parents[3]
 
 
@@ -99,14 +101,23 @@ def restore_crash_image(
     assert [device.space.replica for device in devices] == replicas
 
 
-@pytest.mark.parametrize("restarted", ["same device", "other device"])
+def select_crash_images(images: list[CrashImage], restarted: str) -> list[CrashImage]:
+    """Return one image of each kind of moment, dealt alternately to the two kinds of restart."""
+    if IS_SOAK:
+        return images
+    last_of_each_kind = list({image.moment: image for image in images}.values())
+    return last_of_each_kind[RESTARTS.index(restarted) :: len(RESTARTS)]
+
+
+@pytest.mark.parametrize("restarted", RESTARTS)
 def test_kill_between_any_two_calls(tmpfs_path: Path, restarted: str) -> None:
     world = World(tmpfs_path / "world")
     forge = MemoryForge(world.directory / "forge.git")
     devices = prepare_devices(world, forge)
-    for index, image in enumerate(record_crash_images(world, forge, devices[0], tmpfs_path)):
+    images = record_crash_images(world, forge, devices[0], tmpfs_path)
+    for image in select_crash_images(images, restarted):
         restore_crash_image(world, forge, devices, image)
-        context = f"killed at moment {index}, {image.moment}"
+        context = f"killed at moment {image.directory.name}, {image.moment}"
         if restarted == "other device":
             world.clock.advance_ms(EXPIRY_MS)
             devices[1].reconcile_cleanly()

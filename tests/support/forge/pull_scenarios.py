@@ -96,22 +96,6 @@ def offer_one_change(device: Device) -> tuple[int, PullRequest]:
 
 
 class PullScenarios:
-    def test_question_in_a_revision_names_the_pull_request(
-        self, world: World, forge: ForgeWorld, clone_url: str
-    ) -> None:
-        (device,) = create_devices(world, forge, clone_url)
-        issue, pull = offer_one_change(device)
-        forge.submit_review(pull.number, "changes_requested", "Wrong separator")
-        settle(device)
-        start_revision(device, issue)
-        device.ask(issue, "Tabs?")
-        settle(device)
-        driver = forge.open_driver()
-        item = driver.get_issue(issue)
-        assert item is not None
-        (comment,) = driver.list_comments(item)
-        assert f"has a question about #{pull.number}:" in comment.body
-
     def test_candidate_is_offered_revised_and_merged(
         self, world: World, forge: ForgeWorld, clone_url: str
     ) -> None:

@@ -63,6 +63,17 @@ class TestMemoryForge(PullScenarios):
     pass
 
 
+def test_question_in_a_revision_names_the_pull_request(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    forge.submit_review(pull.number, "changes_requested", "Wrong separator")
+    settle(device)
+    start_revision(device, issue)
+    device.ask(issue, "Tabs?")
+    settle(device)
+    (comment,) = list_comments(forge, issue, is_pull=False)
+    assert f"has a question about #{pull.number}:" in comment
+
+
 def test_ci_gets_two_rounds_and_then_a_person(device: Device, forge: MemoryForge) -> None:
     issue, pull = offer_one_change(device)
     token = "ghp_" + "aB3dE5gH7jK9mN1pQ2sT4vW6yZ8cF0iL2oR4"
