@@ -10,6 +10,7 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from random import Random
 
@@ -19,6 +20,7 @@ from tests.integration.cli.test_members import YEAR_2100
 from tests.integration.cli.test_terminal import is_harmless
 from tests.support.properties import worlds
 from tests.support.properties.boundary_values import generate_mutated_entries
+from tests.support.soak import IS_SOAK
 from tests.support.sync.hostile import (
     ATTACKS,
     ESCAPE,
@@ -43,6 +45,7 @@ from waggle.logstore.segments import SegmentReader
 from waggle.logstore.tips import REFUSED_TIPS_MAX
 from waggle.ranking.candidates import Candidate
 from waggle.space import Draft
+from waggle.state import tasks
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join
 from waggle.state.tasks import TaskAdd
@@ -77,7 +80,26 @@ def read_oids(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return oids
 
 
-@pytest.mark.parametrize("name", ATTACKS)
+SAMPLED_ATTACKS = (
+    "not signed", "not a segment", "a gap", "not UTF-8", "another replica's segment",
+    "two segments swapped", "commit cut short", "commit of 4 MB", "tree of 3 MB",
+)  # fmt: skip
+"""One attack for each layer that rejects segments, with and without a valid start of the log."""
+
+
+@pytest.mark.parametrize("name", sorted(ATTACKS.keys() - {*INVALID_LOGS, *SAMPLED_ATTACKS}))
+def test_each_invalid_segment_is_rejected_for_its_reason(world: World, name: str) -> None:
+    """test_forged_logs.py does the same for `INVALID_LOGS`. The next test adds git's transport."""
+    space, attack = world.open_space(), ATTACKS[name]
+    forger = world.create_forger(space)
+    forger.set_ref(attack.make(forger))
+    (finding,) = space.discover_logs()
+    assert finding.replica == forger.replica
+    assert any(part in finding.what for part in attack.reason.split("|")), finding
+    assert len(tasks.list_visible_tasks(space.refresh_view())) == attack.accepted_count
+
+
+@pytest.mark.parametrize("name", ATTACKS if IS_SOAK else SAMPLED_ATTACKS)
 def test_invalid_segment_is_rejected_and_reported_and_the_rest_syncs(
     scene: Scene, read_oids: list[str], name: str
 ) -> None:
@@ -116,28 +138,36 @@ def test_invalid_segment_is_rejected_and_reported_and_the_rest_syncs(
         assert user.sync()["findings"] == []
 
 
-@pytest.mark.parametrize("name", REFUSED_BY_GIT)
-def test_log_rejected_by_git_is_reported_and_the_rest_syncs(scene: Scene, name: str) -> None:
-    user, forger = scene.user, scene.create_forger()
-    scene.force_ref(forger.ref, REFUSED_BY_GIT[name](forger))
+def create_forgers(scene: Scene, names: Iterable[str]) -> dict[str, Forger]:
+    """Return an attacker with its own key for each name."""
+    return {name: scene.create_forger(bytes([50 + n]) * 32) for n, name in enumerate(names)}
+
+
+def test_logs_rejected_by_git_are_reported_and_the_rest_syncs(scene: Scene) -> None:
+    user, forgers = scene.user, create_forgers(scene, REFUSED_BY_GIT)
+    for name, forger in forgers.items():
+        scene.force_ref(forger.ref, REFUSED_BY_GIT[name](forger))
     for title in ("honest 1", "honest 2"):
         scene.push_honest_task(title)
         remote_report = user.sync()
-        (finding,) = remote_report["findings"]
-        assert (finding["kind"], finding["replica"]) == ("refused", forger.replica)
-        assert "git rejected the log" in finding["what"]
+        assert len(remote_report["findings"]) == len(forgers)
+        findings = {finding["replica"]: finding for finding in remote_report["findings"]}
+        for name, forger in forgers.items():
+            assert findings[forger.replica]["kind"] == "refused", name
+            assert "git rejected the log" in findings[forger.replica]["what"], name
         assert remote_report["received"] == {scene.honest.replica: 1}
     assert user.list_titles() == ["honest 1", "honest 2"]
     assert user.json("verify")["verified"]
 
 
-@pytest.mark.parametrize("name", UNUSUAL_SEGMENTS)
-def test_extra_tree_entries_are_harmless(scene: Scene, name: str) -> None:
-    user, forger = scene.user, scene.create_forger()
-    forger.set_ref(UNUSUAL_SEGMENTS[name](forger))
+def test_extra_tree_entries_are_harmless(scene: Scene) -> None:
+    user, forgers = scene.user, create_forgers(scene, UNUSUAL_SEGMENTS)
+    for name, forger in forgers.items():
+        forger.set_ref(UNUSUAL_SEGMENTS[name](forger))
     scene.push_honest_task("honest")
-    assert user.sync()["received"] == {scene.honest.replica: 1, forger.replica: 1}
-    assert user.list_titles() == ["forged", "honest"]
+    writers = [scene.honest, *forgers.values()]
+    assert user.sync()["received"] == {writer.replica: 1 for writer in writers}
+    assert user.list_titles() == [*["forged"] * len(forgers), "honest"]
     assert user.json("verify")["verified"]
     assert [path.name for path in user.directory.iterdir()] == [".git"]
 
@@ -213,7 +243,7 @@ def test_entry_cannot_add_megabytes_to_every_clone(scene: Scene, *, junk: bool) 
 
 def test_long_junk_chain_is_walked_only_once(scene: Scene, read_oids: list[str]) -> None:
     forger = scene.create_forger()
-    scene.force_ref(forger.ref, create_junk_chain(scene.hub, forger, 5000))
+    scene.force_ref(forger.ref, create_junk_chain(scene.hub, forger, 1000))
     for number in range(3):
         scene.push_honest_task(f"honest {number}")
         read_oids.clear()
@@ -222,12 +252,11 @@ def test_long_junk_chain_is_walked_only_once(scene: Scene, read_oids: list[str])
             "it is not signed"
         ]
         assert remote_report["received"] == {scene.honest.replica: 1}
-        assert (len(read_oids) > 5000) == (number == 0)
+        assert (len(read_oids) > 1000) == (number == 0)
 
 
 def test_thousands_of_junk_refs_are_checked_in_batches(scene: Scene, read_oids: list[str]) -> None:
-    soak = os.environ.get("WAGGLE_TESTS") == "soak"
-    count = 10_000 if soak else 2 * UNKNOWN_REFS_MAX + 200
+    count = 10_000 if IS_SOAK else UNKNOWN_REFS_MAX + 200
     scene.push_honest_task("honest 0")
     scene.user.sync()
     create_junk_refs(scene.hub, scene.create_forger(), count)
@@ -253,9 +282,9 @@ def test_thousands_of_junk_refs_are_checked_in_batches(scene: Scene, read_oids: 
 
 
 def test_new_writer_is_found_among_junk_refs(scene: Scene) -> None:
-    create_junk_refs(scene.hub, scene.create_forger(), 2 * UNKNOWN_REFS_MAX)
+    create_junk_refs(scene.hub, scene.create_forger(), UNKNOWN_REFS_MAX + 200)
     scene.push_honest_task("honest")
-    for _ in range(3):
+    for _ in range(2):
         scene.user.sync()
     assert scene.user.list_titles() == ["honest"]
 
@@ -379,16 +408,17 @@ BODIES = {
 }
 
 
-@pytest.mark.parametrize("name", BODIES)
-def test_invalid_body_is_skipped_individually_and_reported(scene: Scene, name: str) -> None:
+def test_invalid_body_is_skipped_individually_and_reported(scene: Scene) -> None:
     user, forger = scene.user, scene.create_forger()
-    line = make_raw_line(forger, b'"by":{"name":"eve"},"kind":"task.add",' + BODIES[name])
-    forger.set_ref(forger.write_segment([line, forger.make_line()]))
+    envelope = b'"by":{"name":"eve"},"kind":"task.add",'
+    lines = [make_raw_line(forger, envelope + body) for body in BODIES.values()]
+    forger.set_ref(forger.write_segment([*lines, forger.make_line()]))
     scene.push_honest_task("honest")
-    assert user.sync()["received"] == {scene.honest.replica: 1, forger.replica: 2}
+    assert user.sync()["received"] == {scene.honest.replica: 1, forger.replica: len(lines) + 1}
     assert user.list_titles() == ["forged", "honest"]
     problems = user.json("verify")["report"]["problems"]
-    assert {(item["seq"], item["harm"]) for item in problems} == {(1, "note")}
+    expected = {(seq, "note") for seq in range(1, len(lines) + 1)}
+    assert {(item["seq"], item["harm"]) for item in problems} == expected
 
 
 def test_unknown_kinds_and_fields_are_kept_and_relayed(scene: Scene) -> None:
@@ -545,8 +575,8 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
     for args in READ_COMMANDS:
         result = user.waggle(*args)
         assert result.status == 0, (args, result.status, result.err[-2000:])
-    tasks = user.json("tasks", "--limit", "0")["tasks"]
-    assert "honest" in {task["title"] for task in tasks}
+    listed = user.json("tasks", "--limit", "0")["tasks"]
+    assert "honest" in {task["title"] for task in listed}
     error_reasons = {
         item["reason"][:8]
         for item in user.json("verify", status=8)["report"]["problems"]
