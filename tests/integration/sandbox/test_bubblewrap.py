@@ -23,16 +23,22 @@ from waggle.sandbox import landlock
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
 
 
-@pytest.fixture(params=["root", "user"])
+as_root_and_user = pytest.mark.parametrize("host", ["root", "user"], indirect=True)
+"""For tests of overlays, privileges and namespaces, which root sets up differently."""
+
+
+@pytest.fixture
 def host(request: pytest.FixtureRequest, tmp_path: Path) -> Host:
-    if request.param == "root" and os.getuid():
+    as_root = getattr(request, "param", "user") == "root"
+    if as_root and os.getuid():
         pytest.skip("only root can run as root")
     assert shutil.which("bwrap"), (
         "install bubblewrap: sandbox tests are never skipped for lack of it"
     )
-    return Host(tmp_path, as_root=request.param == "root")
+    return Host(tmp_path, as_root=as_root)
 
 
+@as_root_and_user
 def test_worktree_is_mounted_at_the_repository_path(host: Host) -> None:
     host.write({"a.txt": "my own edit\n", "untracked.txt": "mine\n"})
     outcome = host.run("pwd; cat a.txt; ls; echo two > a.txt; echo new > b.txt; git status -s")
@@ -43,6 +49,7 @@ def test_worktree_is_mounted_at_the_repository_path(host: Host) -> None:
     assert not (host.repo_root / "b.txt").exists()
 
 
+@as_root_and_user
 def test_untracked_files_are_provided_and_the_originals_unchanged(host: Host) -> None:
     many = {f".venv/lib/m{n}.py": "x\n" for n in range(2100)}
     host.write({**many, ".venv/pyvenv.cfg": "", "build/out.txt": "built\n", "local.log": "kept\n"})
@@ -81,6 +88,7 @@ def test_setup_output_is_provided_but_not_part_of_the_candidate(host: Host) -> N
     assert not (host.repo_root / ".venv" / "added").exists()
 
 
+@as_root_and_user
 def test_secrets_are_hidden_unless_exposed(host: Host) -> None:
     mark, began = "m4rked", int(time.time()) - 1
     secret_paths = (
@@ -128,12 +136,14 @@ ESCAPE_ATTEMPTS = (
 """Commands that must fail in a sandbox. None of them would harm the machine."""
 
 
+@as_root_and_user
 def test_sandbox_cannot_be_escaped(host: Host) -> None:
     tries = "\n".join(f"({command}) && echo '{command}'" for command in ESCAPE_ATTEMPTS)
     outcome = host.run(f"{tries}\necho end".format(top=host.repo_root), network=True)
     assert (outcome.backend, outcome.out) == ("bubblewrap", "end\n"), outcome
 
 
+@as_root_and_user
 def test_symlinks_at_mount_points_are_not_followed(host: Host) -> None:
     many = {f"packages/app/node_modules/m{n}": "x\n" for n in range(2100)}
     host.write({".gitignore": "node_modules\n*.log\n"})
@@ -160,6 +170,7 @@ def test_symlinks_at_mount_points_are_not_followed(host: Host) -> None:
     assert list(aim.iterdir()) == []
 
 
+@as_root_and_user
 def test_only_agents_reach_the_network(host: Host) -> None:
     script = "ls /sys/class/net >/dev/null; cat /proc/net/dev | wc -l"
     host_line_count = len(Path("/proc/net/dev").read_text().splitlines())
@@ -167,6 +178,7 @@ def test_only_agents_reach_the_network(host: Host) -> None:
     assert host.run(script, network=False).out == "3\n"  # two header lines and the loopback device
 
 
+@as_root_and_user
 def test_host_abstract_sockets_are_unreachable(host: Host) -> None:
     """X11 and D-Bus use abstract sockets, which would be a way out of the sandbox."""
     if landlock.get_abi_version() < landlock.SCOPING_MIN_ABI:
@@ -180,6 +192,7 @@ def test_host_abstract_sockets_are_unreachable(host: Host) -> None:
     assert "PermissionError" in outcome.err, outcome
 
 
+@as_root_and_user
 def test_test_run_reaches_only_forwarded_ports(host: Host) -> None:
     client_script = (
         "import socket, sys\n"
@@ -219,6 +232,7 @@ class EchoServer(socketserver.ThreadingTCPServer):
         self.server_close()
 
 
+@as_root_and_user
 def test_exposing_a_common_parent_reveals_no_runs_store_or_keys(host: Host) -> None:
     host.write({".git/waggle/key": "secret\n", "a.txt": "my edit\n"})
     host.write({"operator.key": "secret\n"}, host.home / "keys")
@@ -232,6 +246,7 @@ def test_exposing_a_common_parent_reveals_no_runs_store_or_keys(host: Host) -> N
     assert (host.directory / "mark").read_text() == "x\n"
 
 
+@as_root_and_user
 def test_named_files_are_read_only_and_not_captured(host: Host) -> None:
     host.write({"agent.sh": "echo inside\n"})
     host.write({"agent.sh": "echo outside\n"}, host.home)
@@ -265,6 +280,7 @@ def test_repository_that_is_the_home_directory_stays_hidden(host: Host) -> None:
     assert host.git("diff", "--name-only", host.base, outcome.tree) == "a.txt"
 
 
+@as_root_and_user
 def test_waggle_and_git_work_inside(host: Host) -> None:
     host.git("tag", "v1")
     outcome = host.run(
@@ -348,6 +364,7 @@ def test_linked_worktree_and_bare_repository_can_be_sandboxed(host: Host) -> Non
     assert host.git("diff", "--name-only", host.base, outcome.tree) == "a.txt"
 
 
+@as_root_and_user
 @pytest.mark.parametrize("killed", ["starter", "box"])
 def test_no_process_outlives_its_sandbox(host: Host, killed: str) -> None:
     """This includes processes that start their own session or ignore signals."""

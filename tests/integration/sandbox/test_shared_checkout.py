@@ -8,8 +8,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.sandbox.test_bubblewrap import host  # noqa: F401 - a fixture
+from tests.integration.sandbox.test_bubblewrap import as_root_and_user, host  # noqa: F401
 from tests.support.sandbox.host import Host
+from tests.support.soak import IS_SOAK
 
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
@@ -47,7 +48,11 @@ def mutate_tree(root: Path, rng: random.Random) -> None:
             (path / "deep" / "er" / "x.txt").write_text("x")
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize(
+    ("host", "seed"),
+    [(("root", "user")[seed % 2], seed) for seed in range(40 if IS_SOAK else 4)],
+    indirect=["host"],
+)
 def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None:  # noqa: F811
     rng = random.Random(seed)
     names = [f"{a}/{b}/{c}.txt" for a in "pqr" for b in "stu" for c in "vw"]
@@ -63,6 +68,7 @@ def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None: 
     assert layered.out == alone.out
 
 
+@as_root_and_user
 def test_changes_by_a_test_run_stay_private(host: Host) -> None:  # noqa: F811
     """Neither the shared checkout nor anything outside changes, even through symlinks."""
     outside_dir = host.directory / "outside"
@@ -114,6 +120,7 @@ def test_reporter_files_are_read_and_written_through_both_layers(tmp_path: Path)
     assert not list(lower.rglob("new.go"))
 
 
+@as_root_and_user
 def test_directory_renames_behave_as_documented(host: Host) -> None:  # noqa: F811
     base = host.commit({"a/x.txt": "1", "b/x.txt": "2"})
     script = (
