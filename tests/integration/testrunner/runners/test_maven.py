@@ -73,7 +73,7 @@ public class Assertions {
 """
 """Shadows JUnit's class, because a project's classes come first on the class path."""
 MAVEN = "mvn -q -B -DforkCount=0 test"
-QUICK = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1"}
+QUICK = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms256m"}
 
 
 def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:

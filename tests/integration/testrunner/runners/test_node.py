@@ -11,7 +11,7 @@ from tests.support.testrunner.toolchains import require_program, run_tests, writ
 from waggle.testrunner.results import compare_results
 
 MODULES = Path(__file__).parent / "node" / "node_modules"
-"""`make test` installs them."""
+"""`make test-slow` installs them."""
 SUMS = "exports.add = (a, b) => a {0} b;\nexports.less = (a, b) => a {1} b;\n"
 SUITE = """
 const {{add, less}} = require({sums});
@@ -90,7 +90,7 @@ def write_project(tree: Path, suite: str, sums: str) -> Path:
 @pytest.mark.parametrize("runner", RUNNERS)
 def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> None:
     require_program("npm")
-    assert MODULES.exists(), "`make test` installs them"
+    assert MODULES.exists(), "`make test-slow` installs them"
     command, suite, patch = RUNNERS[runner]
     status, output, base = run_tests(
         write_project(tmp_path / "base", suite, SUMS.format("-", "-")), command

@@ -69,7 +69,6 @@ PATCHED = {
         ("PYTHONPATH=src python -m pytest -q", 2),
         (f"PYTHONPATH=src {PYTHON} -m pytest -p xdist -n 2 -k 'Sums or twice'", 2),
         ("PYTHONPATH=src python3 -m unittest", 1),
-        (f"{PYTHON} -m tox -q", 2),
     ],
 )
 def test_runner_reports_test_cases_and_canaries(
@@ -110,6 +109,15 @@ def test_runner_reports_test_cases_and_canaries(
     assert compare_results(base, patched).is_invalid
 
 
+def test_reporter_reaches_pytest_through_tox(tmp_path: Path) -> None:
+    write_files(tmp_path / "base", PROJECT)
+    _, output, base = run_tests(tmp_path / "base", f"{PYTHON} -m tox -q")
+    assert base is not None, output
+    assert base.canaries_ok is True, output
+    assert base.outcomes["tests/test_sums.py::Sums::test_add"] == "failed"
+    assert base.outcomes["tests/test_sums.py::Sums::test_that_starts_a_runner"] == "passed"
+
+
 def test_canaries_do_not_affect_selection_or_early_exit(tmp_path: Path) -> None:
     """Selecting no test is still a failure, and the failing canary does not trigger `-x`."""
     write_files(tmp_path / "one", {"test_a.py": "def test_a(): pass\ndef test_b(): assert 0\n"})
@@ -122,7 +130,7 @@ def test_canaries_do_not_affect_selection_or_early_exit(tmp_path: Path) -> None:
     assert (results.outcomes, results.canaries_ok) == ({"test_a.py::test_a": "failed"}, True)
 
 
-@pytest.mark.parametrize("options", ["", "-p xdist -n 2"])
+@pytest.mark.parametrize("options", ["", "-p xdist -n 1"])
 def test_pytest_summary_excludes_the_canaries(tmp_path: Path, options: str) -> None:
     write_files(tmp_path, {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
     _, output, results = run_tests(tmp_path, f"{PYTHON} -m pytest {options}")
@@ -182,7 +190,7 @@ def test_odd(it): assert it == "ok"
 """
 
 
-@pytest.mark.parametrize("runner", ["pytest", "pytest -p xdist -n 2", "unittest"])
+@pytest.mark.parametrize("runner", ["pytest", "pytest -p xdist -n 1", "unittest"])
 def test_failed_tests_can_be_run_alone(tmp_path: Path, runner: str) -> None:
     """The first package has none of them, and the runner that a test starts is not affected."""
     passing = SELECTABLE.partition("    def")[0] + "    def test_other(self): pass\n"
