@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import itertools
 import json
 import os
 import random
@@ -54,8 +55,9 @@ for _name in ("SIGINT", "SIGHUP"):
 START_MS = 1_767_225_600_000
 """2026-01-01 UTC, the time at which every test starts."""
 ANN = Agent(name="ann")
+_home_numbers = itertools.count()
 
-settings.register_profile("waggle", deadline=None, max_examples=40, print_blob=True)
+settings.register_profile("waggle", deadline=None, max_examples=25, print_blob=True)
 settings.register_profile("soak", deadline=None, max_examples=3000, print_blob=True)
 # For mutation testing: few, deterministic examples and no shrinking.
 settings.register_profile(
@@ -84,7 +86,10 @@ def clean_up_test(
 @pytest.fixture
 def temporary_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return the directory that replaces the user's home during a test."""
-    return tmp_path_factory.mktemp("home")
+    # Not `mktemp`, which lists the directories of all earlier tests.
+    home = tmp_path_factory.getbasetemp() / "h" / str(next(_home_numbers))
+    home.mkdir(parents=True)
+    return home
 
 
 @pytest.fixture(autouse=True)

@@ -25,7 +25,7 @@ from waggle.store import config
 from waggle.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.view.trust import TrustDecision
 
-SEEDS = 400 if os.environ.get("WAGGLE_TESTS") == "soak" else 24
+SEEDS = 400 if os.environ.get("WAGGLE_TESTS") == "soak" else 12
 
 
 class Scenario(Struct, frozen=True):

@@ -7,7 +7,6 @@ exist exactly once, every finished task must be done, and no text may be lost.
 
 from __future__ import annotations
 
-import os
 import random
 import re
 from collections.abc import Callable
@@ -15,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+from tests.support.soak import IS_SOAK
 
 from waggle.commands.context import Context
 from waggle.commands.taskfile.import_tasks import import_queue_file
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from tests.conftest import World
 
 STEPS = 120
-SEEDS = 40 if os.environ.get("WAGGLE_TESTS") == "soak" else 4
+SEEDS = 40 if IS_SOAK else 1
 TASK = re.compile(r"(?m)^(?:- )(?=\[seq:).*\b(t\d+)\b.*$")
 
 

@@ -159,14 +159,16 @@ def test_nearly_full_disk_reports_whether_entry_was_appended(
     """The journal may accept an entry although the view or git has no room for it."""
     directory = create_store(f"{disk}/repository")
     run_waggle(directory, "task", "add", "first")
+    before = run_waggle(directory, "log", "--limit", "0").stdout.count("\n")
     for args in (["join"], ["publish", "--text", "x"], ["task", "add", "one"]):
         for free in (8, 32, 48, 64):
-            before = run_waggle(directory, "log", "--limit", "0").stdout.count("\n")
             ballast = fill_disk(disk)
             os.truncate(ballast, os.path.getsize(ballast) - free * 1024)
             completed = run_waggle(directory, *args)
             os.remove(ballast)
-            was_appended = run_waggle(directory, "log", "--limit", "0").stdout.count("\n") > before
+            after = run_waggle(directory, "log", "--limit", "0").stdout.count("\n")
+            was_appended = after > before
+            before = after
             assert was_appended == (completed.returncode in {0, 8}), completed
             assert was_appended == ("nothing was appended" not in completed.stderr), completed
             assert ("the change was recorded as" in completed.stderr) == (

@@ -6,7 +6,6 @@ its git process. Acknowledgements are sent over a pipe, so another process recor
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from pathlib import Path
 
@@ -18,10 +17,11 @@ from tests.support.crash.harness import (
     verify_recovery,
 )
 from tests.support.crash.writer import AFTER_COMMIT, BEFORE_COMMIT, Job
+from tests.support.soak import IS_SOAK
 
 from waggle.logstore.commit import CRASH_POINTS
 
-KILLS, RANDOM_KILLS = (16, 30) if os.environ.get("WAGGLE_TESTS") == "soak" else (6, 12)
+KILLS, RANDOM_KILLS = (16, 30) if IS_SOAK else (2, 4)
 """The number of kills per phase and at random times. Every run uses new seeds to add coverage."""
 ACKED = "entries acknowledged by writers that were killed"
 

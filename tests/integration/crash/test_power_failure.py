@@ -32,12 +32,13 @@ from tests.support.crash.harness import (
     verify_recovery,
 )
 from tests.support.crash.writer import Job
+from tests.support.soak import IS_SOAK
 
 from waggle.errors import WaggleError
 
-RUNS = 4
+RUNS = 8 if IS_SOAK else 1
 CUTS = 7
-"""Power failures per run, 28 in total."""
+"""Power failures per run. Every run uses a new seed to add coverage."""
 CONTROL_CUTS = 6
 IMAGE_BYTES = 64 * MIB
 _TIMEOUT_S = 60

@@ -22,6 +22,7 @@ from tests.support.fleet.actions import ACTIONS, CRASHES, generate_scenario
 from tests.support.fleet.backends import DiskBackend
 from tests.support.fleet.fleet import parse_step
 from tests.support.fleet.scenarios import ScenarioResult, run_scenario, shrink
+from tests.support.soak import IS_SOAK
 
 from waggle.log.chain import Head, Link, Refusal
 from waggle.log.entry import Entry
@@ -37,12 +38,12 @@ from waggle.utils.ids import compute_next_hash
 from waggle.view.view import Tables, View
 
 STEPS = 60
-SOAK = os.environ.get("WAGGLE_TESTS") == "soak"
-SCENARIOS = int(os.environ.get("FLEET_LIVES", "4000" if SOAK else "16"))
+SAMPLED_SCENARIOS = 12
+"""Enough to take every kind of step and to find every planted bug."""
+SCENARIOS = int(os.environ.get("FLEET_LIVES", 4000 if IS_SOAK else SAMPLED_SCENARIOS))
 LONG = "FLEET_LIVES" in os.environ
 SCENARIOS_PER_TEST = 100
 """The number of scenarios per test, so that tests can run in parallel."""
-PLANTED_SCENARIOS_MAX = 12
 SHRUNK_STEPS_MAX = 10
 
 
@@ -59,7 +60,7 @@ def test_replicas_agree_and_lose_nothing(first: int, tmpfs_path: Path) -> None:
         result = run_scenario(generate_scenario(seed, STEPS), tmpfs_path)
         assert not result.law, describe_failure(seed, result, tmpfs_path)
         total.update(result.count)
-    wanted = [*ACTIONS, *(f"crash: {phase}" for phase in CRASHES if LONG or SOAK)]
+    wanted = [*ACTIONS, *(f"crash: {phase}" for phase in CRASHES if LONG or IS_SOAK)]
     assert not [item for item in wanted if not total[item]], total
 
 
@@ -280,7 +281,7 @@ def test_planted_bug_is_found_and_shrunk(
     bug: str, tmpfs_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     PLANTED[bug](monkeypatch)
-    for seed in range(PLANTED_SCENARIOS_MAX):
+    for seed in range(SAMPLED_SCENARIOS):
         result = run_scenario(generate_scenario(seed, STEPS), tmpfs_path)
         if result.law and not LONG:
             return
@@ -290,4 +291,4 @@ def test_planted_bug_is_found_and_shrunk(
             assert len(short.steps) <= SHRUNK_STEPS_MAX, short.script()
             assert run_scenario(short.steps, tmpfs_path).script() == short.script()
             return
-    pytest.fail(f"{bug} went unnoticed in {PLANTED_SCENARIOS_MAX} lives")
+    pytest.fail(f"{bug} went unnoticed in {SAMPLED_SCENARIOS} lives")

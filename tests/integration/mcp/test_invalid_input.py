@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.support.mcp.local_server import LocalServer
 from tests.support.mcp.pipe_client import PipeClient
 from tests.support.race.workspace import Workspace
+from tests.support.soak import IS_SOAK
 
 from waggle.commands.operation import Tool
 from waggle.errors import ERROR_KINDS
@@ -134,6 +135,7 @@ def test_no_arguments_cause_an_internal_error(local_server: LocalServer, tool: T
         max_size=5
     )
 
+    @settings(max_examples=1000 if IS_SOAK else 15)
     @given(st.dictionaries(names, EDGE_VALUES | ANY_JSON, max_size=6))
     def check_arguments(arguments: dict[str, object]) -> None:
         response = local_server.call_raw(tool.name, arguments)

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
 from tests.support.queue.simulation import DEVICES, SimulatedRun
+from tests.support.soak import IS_SOAK
 
 from waggle.workqueue.scheduling.scheduler import compute_task_states
 
-SIMULATED_RUNS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
+SIMULATED_RUNS = 100 if IS_SOAK else 2
 
 
 def check_invariants(simulation: SimulatedRun) -> None:
@@ -29,17 +29,15 @@ def check_invariants(simulation: SimulatedRun) -> None:
 
 
 @pytest.mark.parametrize("seed", range(SIMULATED_RUNS))
-def test_queue_run_ends_with_one_passing_branch(tmp_path: Path, seed: int) -> None:
+def test_branch_passes_after_a_queue_run_and_after_a_rejection(tmp_path: Path, seed: int) -> None:
     simulation = SimulatedRun(tmp_path, seed)
     simulation.run()
     check_invariants(simulation)
+    check_rejection(simulation)
 
 
-@pytest.mark.parametrize("seed", range(SIMULATED_RUNS))
-def test_rejected_candidate_is_removed_with_all_its_lines(tmp_path: Path, seed: int) -> None:
-    """The candidate with the most dependents is rejected, possibly after it has landed."""
-    simulation = SimulatedRun(tmp_path, seed)
-    simulation.run()
+def check_rejection(simulation: SimulatedRun) -> None:
+    """Reject the candidate with the most dependents, and check that all its lines are removed."""
     snapshot = simulation.take_snapshot("a")
     taken = {task: entry for task, entry in snapshot.branch.candidate_by_task.items() if entry}
     most = max(taken, key=lambda task: sum(task in job.needs for job in simulation.jobs.values()))

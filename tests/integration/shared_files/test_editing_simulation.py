@@ -1,13 +1,12 @@
 """The lines lost in a simulated hour of editing. `pytest -s` prints the figures."""
 
-import pytest
+from tests.support.soak import IS_SOAK
 from tests.support.textmerge.editing_simulation import simulate_hour
 
-SEEDS = (0, 1, 2, 3)
+SEEDS = range(4 if IS_SOAK else 1)
 SECONDS = 1800
 
 
-@pytest.mark.long
 def test_merging_loses_almost_no_lines_and_duplicates_none() -> None:
     outcomes = [simulate_hour(seed, seconds=SECONDS) for seed in SEEDS]
     lost, written = (

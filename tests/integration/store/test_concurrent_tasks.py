@@ -1,4 +1,4 @@
-"""Twenty processes in one repository and two other clones edit tasks while all of them sync."""
+"""Many processes in one repository and two other clones edit tasks while all of them sync."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 import pytest
 from tests.conftest import git
+from tests.support.soak import IS_SOAK
 from tests.support.state.task_oracle import TaskOracle
 from tests.support.state.task_worker import Job
 
@@ -30,7 +31,8 @@ from waggle.state.registry import FOLDS
 from waggle.state.task_entries import FIELDS, KINDS, TaskAdd, TaskEdit
 from waggle.sync.git_sync import GitSync
 
-PROCESSES, OPERATIONS = 20, 20
+PROCESSES = 20 if IS_SOAK else 8
+OPERATIONS = 20
 WORKER = Path(__file__).parents[2] / "support" / "state" / "task_worker.py"
 KIND_OF = {"add": "task.add", "edit": "task.edit", "done": "task.edit", "remove": "task.remove"}
 

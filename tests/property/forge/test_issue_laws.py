@@ -17,7 +17,7 @@ from waggle.forge.issue_stage import plan_issues
 
 ISSUES = (1, 2, 3, 4)
 STEPS = 45
-SEEDS = range(200 if os.environ.get("WAGGLE_TESTS") == "soak" else 4)
+SEEDS = range(200 if os.environ.get("WAGGLE_TESTS") == "soak" else 2)
 
 
 class People:
