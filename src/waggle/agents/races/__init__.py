@@ -4,7 +4,7 @@ race           runs several agents on one task
 orchestration  runs a race from synchronous code, until it ends or is stopped
 race_status    which races are running, interrupted or unfinished
 run_planning   plans the runs of a race
-stop_requests  requests from other processes to stop a race or a run
+stop_requests  holds a race's lock, and serves requests to stop it or one of its runs
 disk_usage     the disk space that races use
 event_log      stores those events with timestamps
 timeline       builds a per-agent timeline from stored events
