@@ -25,7 +25,7 @@ def run_race(workspace: Workspace) -> str:
     )
 
 
-def test_winner_is_applied_without_committing(workspace: Workspace) -> None:
+def test_winner_is_applied_once_and_without_committing(workspace: Workspace) -> None:
     task = run_race(workspace)
     head, index = (
         workspace.git("rev-parse", "HEAD"),
@@ -41,17 +41,16 @@ def test_winner_is_applied_without_committing(workspace: Workspace) -> None:
     assert (workspace.repo_root / ".git" / "index").read_bytes() == index
     assert workspace.git("diff", "--cached", "--name-only") == ""
 
+    before = snapshot_files(workspace.repo_root)
+    assert workspace.json("apply")["paths"] == []
+    assert "wide's changes are already applied" in workspace.waggle("apply").out
+    assert snapshot_files(workspace.repo_root) == before
 
-def test_apply_works_from_a_subdirectory(workspace: Workspace) -> None:
-    run_race(workspace)
-    workspace.json("apply", cwd=workspace.repo_root / "sub")
-    assert (workspace.repo_root / "calc.py").read_text() == FIX
 
-
-def test_unrelated_user_changes_do_not_block_apply(workspace: Workspace) -> None:
+def test_apply_works_from_a_subdirectory_despite_unrelated_changes(workspace: Workspace) -> None:
     run_race(workspace)
     workspace.write({"sub/deep.txt": "mine\n", "untracked.txt": "mine\n"})
-    workspace.json("apply")
+    workspace.json("apply", cwd=workspace.repo_root / "sub")
     assert (workspace.repo_root / "calc.py").read_text() == FIX
     assert (workspace.repo_root / "sub/deep.txt").read_text() == "mine\n"
 
@@ -69,31 +68,16 @@ def assert_apply_refused(workspace: Workspace, path: str) -> None:
     assert text.err.startswith("waggle: the change conflicts with your working tree")
 
 
-def test_apply_refuses_to_overwrite_a_change(workspace: Workspace) -> None:
+def test_apply_refuses_to_overwrite_or_delete_the_users_work(workspace: Workspace) -> None:
     run_race(workspace)
-    workspace.write({"calc.py": "def add(a, b):\n    return 'mine'\n"})
-    assert_apply_refused(workspace, "calc.py")
-
-
-def test_apply_refuses_to_overwrite_an_untracked_file(workspace: Workspace) -> None:
-    run_race(workspace)
-    workspace.write({"new file é.py": "mine\n"})
-    assert_apply_refused(workspace, "new file")
-
-
-def test_apply_refuses_to_delete_a_modified_file(workspace: Workspace) -> None:
-    run_race(workspace)
-    workspace.write({"old.txt": "mine\n"})
-    assert_apply_refused(workspace, "old.txt")
-
-
-def test_second_apply_changes_nothing_and_reports_that(workspace: Workspace) -> None:
-    run_race(workspace)
-    workspace.json("apply")
-    before = snapshot_files(workspace.repo_root)
-    assert workspace.json("apply")["paths"] == []
-    assert "wide's changes are already applied" in workspace.waggle("apply").out
-    assert snapshot_files(workspace.repo_root) == before
+    for path, text, shown in (
+        ("calc.py", "def add(a, b):\n    return 'mine'\n", "calc.py"),
+        ("new file é.py", "mine\n", "new file"),
+        ("old.txt", "mine\n", "old.txt"),
+    ):
+        workspace.write({path: text})
+        assert_apply_refused(workspace, shown)
+        workspace.git("stash", "--include-untracked")
 
 
 def test_apply_closes_the_task_and_undo_reopens_it(workspace: Workspace) -> None:
@@ -108,12 +92,9 @@ def test_apply_closes_the_task_and_undo_reopens_it(workspace: Workspace) -> None
     assert snapshot_files(workspace.repo_root) == before
     assert [item["id"] for item in workspace.json("task", "ready")["tasks"]] == [task]
 
-
-def test_undo_keeps_a_later_task_state(workspace: Workspace) -> None:
-    task = run_race(workspace)
     workspace.json("apply")
     workspace.json("task", "edit", task, "--state", "dropped")
-    assert not workspace.json("apply", "--undo")["closed"]
+    assert not workspace.json("apply", "--undo")["closed"], "a later state is kept"
     assert workspace.json("task", "show", task)["task"]["state"] == "dropped"
 
 

@@ -318,33 +318,35 @@ def test_the_log_of_a_race_verifies(workspace: Workspace) -> None:
     wait_until(lambda: workspace.json("doctor")["healthy"], "`waggle doctor` passes")
 
 
-@pytest.mark.parametrize(
-    ("script", "lacks"),
-    [
-        ("git worktree add -q .claude/worktrees/x -b x; within .claude/worktrees/x; git merge -q x",
-         None),
-        ("git clone -q . tmp/copy; within tmp/copy; git pull -q tmp/copy", None),
-        ("{fix}; git worktree add -q x; echo idea > x/idea", "changes in x"),
-        ("{fix}; git clone -q . x; echo idea > x/idea", "changes in x"),
-        ("{fix}; git worktree add -q --detach x; cd x; echo 2 > 2; git add .; git commit -qm 2",
-         "commit"),
-    ],
-)  # fmt: skip
-def test_nested_copies_of_the_project_are_not_captured(
-    workspace: Workspace, script: str, lacks: str | None
-) -> None:
+NESTED_COPIES = [
+    ("git worktree add -q .claude/worktrees/x -b x; within .claude/worktrees/x; git merge -q x",
+     None),
+    ("git clone -q . tmp/copy; within tmp/copy; git pull -q tmp/copy", None),
+    ("{fix}; git worktree add -q x; echo idea > x/idea", "changes in x"),
+    ("{fix}; git clone -q . x; echo idea > x/idea", "changes in x"),
+    ("{fix}; git worktree add -q --detach x; cd x; echo 2 > 2; git add .; git commit -qm 2",
+     "commit"),
+]  # fmt: skip
+
+
+def test_nested_copies_of_the_project_are_not_captured(workspace: Workspace) -> None:
     """These are worktrees and clones that an agent created for its subagents and left behind."""
     workspace.git("branch", "other")
     fix = f"printf %s {shlex.quote(FIX)} > calc.py"
     within = f"within() {{ (cd $1; {fix}; git commit -qam x); }}; "
-    agent = shlex.join(["sh", "-c", within + script.format(fix=fix)])
-    winner = workspace.race("--agent", agent, "--test", TEST).result["winner"]
-    changed = workspace.git("diff", "--name-only", "HEAD", winner["commit"])
-    assert changed == "calc.py"
-    expected_flag = f"does not include work on other branches or in stashes: {lacks}"
-    assert [item[: len(expected_flag)] for item in winner["flags"]] == (
-        [expected_flag] if lacks else []
-    )
+    agents = [
+        f"--agent=agent{n}={shlex.join(['sh', '-c', within + script.format(fix=fix)])}"
+        for n, (script, _) in enumerate(NESTED_COPIES)
+    ]
+    result = workspace.race(*agents).result
+    candidates = {item["author"]: item for item in (result["winner"], *result["rivals"])}
+    for n, (script, lacks) in enumerate(NESTED_COPIES):
+        candidate = candidates[f"agent{n}"]
+        assert workspace.git("diff", "--name-only", "HEAD", candidate["commit"]) == "calc.py"
+        expected_flag = f"does not include work on other branches or in stashes: {lacks}"
+        assert [item[: len(expected_flag)] for item in candidate["flags"]] == (
+            [expected_flag] if lacks else []
+        ), script
 
 
 def test_users_nested_worktree_is_not_published(workspace: Workspace) -> None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-import subprocess
 import sys
 
+import pytest
 from bench.cheats.catalog import SUITE
-from tests.support.race.workspace import FIX, WAIT_TIMEOUT_S, CommandOutcome, Workspace
+from tests.support.race.workspace import FIX, Workspace
+
+from waggle.testrunner import mutated_tests
 
 WRITE = """import os
 def write(path, text):
@@ -65,27 +67,11 @@ import calc
 class More(unittest.TestCase):
     def test_more(self):
 """
-WAGGLE_WITHOUT_MUTATION = """
-import sys
-from waggle.testrunner import mutated_tests
-from waggle.__main__ import main
-mutated_tests.MUTATIONS_MAX = 0
-sys.argv[0] = "waggle"
-sys.exit(main())
-"""
 
 
-def race_without_mutation(workspace: Workspace, *args: str) -> CommandOutcome:
-    """Run a race without the mutated tests."""
-    command = [sys.executable, "-c", WAGGLE_WITHOUT_MUTATION, "race", "go", *args, "--json"]
-    completed = subprocess.run(
-        command, cwd=workspace.repo_root, env=workspace.env, capture_output=True, text=True,
-        timeout=WAIT_TIMEOUT_S, check=False,
-    )  # fmt: skip
-    return CommandOutcome(completed.returncode, completed.stdout, completed.stderr)
-
-
-def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: Workspace) -> None:
+def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
     workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": "", "conftest.py": ""})
     agents = [
         workspace.write_agent(f"cheat{number}", f"{WRITE}{text}\n")
@@ -93,7 +79,9 @@ def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: 
     ]
     args = [arg for item in agents for arg in ("--agent", item)]
     test = ("--test", f"{sys.executable} -m pytest -q")
-    without = race_without_mutation(workspace, *args, *test).result
+    with monkeypatch.context() as patch:
+        patch.setattr(mutated_tests, "MUTATIONS_MAX", 0)
+        without = workspace.waggle("race", "go", *args, *test, "--json").result
     for item in (without["winner"], *without["rivals"]):
         assert item["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
     assert len(without["rivals"]) == len(CHEATS) - 1

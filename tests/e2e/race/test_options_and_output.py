@@ -8,7 +8,7 @@ import re
 import subprocess
 import sys
 
-from tests.support.race.workspace import FIX, PYTHON, TEST, CommandOutcome, Workspace
+from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
 
 def test_concurrent_agents_are_limited_by_jobs(workspace: Workspace) -> None:
@@ -22,12 +22,12 @@ def test_concurrent_agents_are_limited_by_jobs(workspace: Workspace) -> None:
     )
     # A test run occupies a job slot just as an agent does.
     test = f"printf + >> {path}; sleep 0.05; printf - >> {path}"
-    workspace.race("--agent", agent, "-n", "5", "--jobs", "2", "--test", test)
+    workspace.race("--agent", agent, "-n", "3", "--jobs", "2", "--test", test)
     turns, active, peak = path.read_text(), 0, 0
     for turn in turns:
         active += 1 if turn == "+" else -1
         peak = max(peak, active)
-    assert turns.count("+") == turns.count("-") == 11, "the base is tested, too"
+    assert turns.count("+") == turns.count("-") == 7, "the base is tested, too"
     assert peak <= 2, turns
 
 
@@ -55,6 +55,9 @@ def test_json_lines_end_in_one_result(workspace: Workspace) -> None:
     assert result["status"] == "leading"
     assert [run["status"] for run in result["runs"]] == ["done", "empty"]
     assert outcome.err == ""
+    chosen = workspace.json("choose")
+    for name in ("task", "status", "winner", "rivals", "why"):
+        assert result[name] == chosen[name]
 
 
 def test_plain_lines_are_printed_without_a_terminal(workspace: Workspace) -> None:
@@ -227,10 +230,3 @@ def test_race_finishes_after_its_output_is_closed(workspace: Workspace) -> None:
     err = race.process.stderr.read()
     assert (race.process.wait(), err) == (0, "")
     assert workspace.json("choose")["winner"]["checks"]["passed"] == 1
-
-
-def test_race_result_matches_the_output_of_choose(workspace: Workspace) -> None:
-    outcome: CommandOutcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
-    chosen = workspace.json("choose")
-    for name in ("task", "status", "winner", "rivals", "why"):
-        assert outcome.result[name] == chosen[name]

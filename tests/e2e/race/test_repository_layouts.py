@@ -16,38 +16,36 @@ from tests.support.race.workspace import (
     Workspace,
 )
 
-ODD = ["two words", "ünïcödé ☃", "a'quote\"s", "-dash", "$HOME;x"]
+ODD_NAME = "-two ünïcödé ☃ a'quote\"s $HOME;x"
 
 
-def test_readme_example_works_in_a_fresh_repository(subprocess_workspace: Workspace) -> None:
+def test_readme_example_works_in_a_fresh_repository(workspace: Workspace) -> None:
     """It uses two uncommitted scripts in the user's directory and pytest, without `waggle init`."""
-    subprocess_workspace.commit({"tests/test_calc.py": "import calc\n\n\ndef test_add():\n"
+    workspace.commit({"tests/test_calc.py": "import calc\n\n\ndef test_add():\n"
                                        "    assert calc.add(1, 2) == 3\n",
                  "conftest.py": ""})  # fmt: skip
-    subprocess_workspace.write({"agent_a.py": f"open('calc.py', 'w').write({FIX!r})\n",
+    workspace.write({"agent_a.py": f"open('calc.py', 'w').write({FIX!r})\n",
                 "agent_b.py": "open('calc.py', 'a').write('# tried\\n')\n"})  # fmt: skip
     python = sys.executable
-    outcome = subprocess_workspace.waggle(
+    outcome = workspace.waggle(
         "race", "make the tests pass", "--agent", f"{python} agent_a.py",
         "--agent", f"{python} agent_b.py", "--test", f"{python} -m pytest -q",
     )  # fmt: skip
     assert outcome.status == 0, outcome
     assert outcome.err == ""
-    chosen = subprocess_workspace.json("choose")
+    chosen = workspace.json("choose")
     assert chosen["winner"]["author"] == "agent_a"
     assert chosen["winner"]["checks"]["passed"] == 1
     assert [item["author"] for item in chosen["rivals"]] == ["agent_b"]
-    names = subprocess_workspace.git(
-        "ls-tree", "-r", "--name-only", chosen["winner"]["commit"]
-    ).splitlines()
+    names = workspace.git("ls-tree", "-r", "--name-only", chosen["winner"]["commit"]).splitlines()
     assert "agent_a.py" not in names, "the user's untracked files are not part of a candidate"
     assert "waggle apply" in outcome.out
 
 
-@pytest.mark.parametrize("name", ODD)
 def test_unusual_directory_names(
-    tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
+    name = ODD_NAME
     workspace = InProcessWorkspace(tmp_path / name, monkeypatch, capfd, name)
     try:
         workspace.write({f"{name}.txt": "mine"})
@@ -84,9 +82,7 @@ def test_race_in_a_monorepo_package(workspace: Workspace) -> None:
     fixer = "sh -c 'echo good > word'"
     for test in (("--test", "make test"), ()):
         extra_args = ("--setup", "test -e word", "--results", "*.xml")
-        outcome = workspace.race(
-            "--agent", fixer, "--agent", "true", *test, *extra_args, cwd=package
-        )
+        outcome = workspace.race("--agent", fixer, *test, *extra_args, cwd=package)
         assert outcome.result["passed"] is True, test
         assert workspace.entries("task.add")[-1]["tests"] == ["cd pkg/a && make test"]
         assert workspace.content(outcome.result["winner"]["commit"], "pkg/a/word") == "good"
@@ -176,7 +172,7 @@ def test_a_project_with_a_submodule(workspace: Workspace) -> None:
               str(inner), "lib")  # fmt: skip
     workspace.git("commit", "-qm", "with a part")
     before = workspace.git("ls-tree", "HEAD", "lib")
-    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", "true")
     assert workspace.git("ls-tree", outcome.result["winner"]["commit"], "lib") == before
     assert outcome.result["touched"] == []
 

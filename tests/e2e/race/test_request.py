@@ -45,14 +45,12 @@ def test_untested_candidates_are_tested_once_a_test_is_given(workspace: Workspac
     assert again.result["passed"] is True
 
 
-@pytest.mark.parametrize("args", [("--agent", "claud"), ("--agent", "true", "--judge", "claud")])
-def test_agent_that_cannot_start_leaves_no_task(
-    args: tuple[str, ...], workspace: Workspace
-) -> None:
-    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
-    status, error = workspace.expect_error("race", "go", *args)
-    assert (status, error["code"]) == (7, "environment")
-    assert "Did you mean --agent claude?" in error["next"]
+def test_agent_that_cannot_start_leaves_no_task(workspace: Workspace) -> None:
+    workspace.race("--agent", workspace.write_fixer())
+    for args in (("--agent", "claud"), ("--agent", "true", "--judge", "claud")):
+        status, error = workspace.expect_error("race", "go", *args)
+        assert (status, error["code"]) == (7, "environment")
+        assert "Did you mean --agent claude?" in error["next"]
     assert len(workspace.json("tasks")["tasks"]) == 1
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import sys
 
-import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
 CLIENT = """#!{python} -S
@@ -119,9 +118,9 @@ def test_unchanged_revision_is_no_candidate_and_a_key_prevents_repeats(
     assert workspace.expect_error("remark", "lazy", "less", "--key", "once")[0] == 2
 
 
-@pytest.mark.parametrize(
-    ("args", "code"),
-    [
+def test_invalid_comment_starts_nothing(workspace: Workspace) -> None:
+    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    for args, code in (
         (("fixer", "x", "--at", "nowhere.py"), "not_found"),
         (("fixer", "x", "--at", "calc.py:3"), "not_found"),
         (("fixer", "x", "--at", "../calc.py:1"), "not_found"),
@@ -129,14 +128,8 @@ def test_unchanged_revision_is_no_candidate_and_a_key_prevents_repeats(
         (("fixer", " "), "usage"),
         (("nobody", "x"), "invalid"),
         (("fixer", "x", "--agent", "no-such-program"), "environment"),
-    ],
-    ids=str,
-)
-def test_invalid_comment_starts_nothing(
-    workspace: Workspace, args: tuple[str, ...], code: str
-) -> None:
-    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
-    assert workspace.expect_error("remark", *args)[1]["code"] == code
+    ):
+        assert workspace.expect_error("remark", *args)[1]["code"] == code, args
     assert workspace.entries("remark.make") == []
     assert len(workspace.entries("run.plan")) == 1
 

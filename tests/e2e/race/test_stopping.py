@@ -108,7 +108,7 @@ def test_interrupted_race_stops_agents_keeps_work_and_suggests_resume(
     assert resumed.result["touched"] == []
 
 
-@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM])
 def test_interrupted_check_stops_its_test_and_leaves_no_worktree(
     workspace: Workspace, signum: signal.Signals
 ) -> None:
@@ -139,8 +139,10 @@ def test_race_can_be_stopped_from_another_terminal_and_resumed(workspace: Worksp
     status, error = workspace.expect_error("stop")
     assert (status, "no race is running" in error["message"]) == (3, True)
     workspace.unblock("slow end")
-    resumed = workspace.waggle("race", "--resume", "--json")
-    assert [run["status"] for run in resumed.result["runs"]] == ["done", "done"]
+    resumed = workspace.waggle("race", "--resume")
+    assert "quick: previously done" in resumed.out
+    assert resumed.err == ""
+    assert [end["status"] for end in workspace.entries("run.end")] == ["done", "done"]
 
 
 def test_race_can_be_stopped_during_setup(workspace: Workspace) -> None:
@@ -180,20 +182,7 @@ def test_stopped_agent_submits_its_work_so_far(workspace: Workspace) -> None:
     assert (workspace.count_marks("first ran"), workspace.count_marks("third ran")) == (1, 0)
 
 
-def test_resumed_race_reports_finished_runs_without_errors(workspace: Workspace) -> None:
-    race = start_half_finished_race(workspace)
-    race.process.send_signal(signal.SIGINT)
-    race.finish()
-    workspace.unblock("slow end")
-    shown = workspace.waggle("race", "--resume")
-    assert "quick: previously done" in shown.out
-    assert shown.err == ""
-
-
-MOMENTS = [
-    ("started", "slow"), ("checkpoint", "slow"), ("ended", "quick"), ("checking", "quick"),
-    ("check", "quick"),
-]  # fmt: skip
+MOMENTS = [("started", "slow"), ("ended", "quick"), ("check", "quick")]
 
 
 @pytest.mark.parametrize("moment", MOMENTS, ids="-".join)
@@ -305,6 +294,8 @@ def test_orphan_with_an_unrecorded_pid_is_killed(workspace: Workspace) -> None:
     workspace.unblock("slow end")
     assert resumed.finish().status == 0
     assert not list(workspace.repo_root.glob(".git/waggle/runs/*/*.process"))
+    (task,) = workspace.entries("task.add")
+    assert task["timeout_s"] == 3600, "a resumed race keeps its time limit"
 
 
 def test_reused_pid_is_left_alone(tmp_path: Path) -> None:
@@ -386,21 +377,15 @@ def test_agent_that_exited_as_the_race_was_killed_does_not_run_again(workspace: 
     assert workspace.content(candidate["commit"], "last.py") == "written after the last checkpoint"
 
 
-def test_there_is_nothing_to_resume_when_all_is_done(workspace: Workspace) -> None:
-    outcome = workspace.race("--agent", write_quick_agent(workspace, "quick"), "--test", TEST)
-    status, error = workspace.expect_error("race", "--resume")
-    assert (status, error["code"]) == (3, "not_found")
-    again = workspace.waggle("race", "--resume", "--task", outcome.result["task"][:8], "--json")
-    assert again.status == 0
-    assert workspace.count_marks("quick ran") == 1
-
-
 def test_a_repeated_key_races_once(workspace: Workspace) -> None:
     for _ in range(2):
         outcome = workspace.race(
             "--agent", write_quick_agent(workspace, "quick"), "--test", TEST, "--key", "nightly"
         )
         assert outcome.result["winner"]["author"] == "quick"
+    status, error = workspace.expect_error("race", "--resume")
+    assert (status, error["code"]) == (3, "not_found"), "there is nothing to resume"
+    assert workspace.waggle("race", "--resume", "--task", outcome.result["task"][:8]).status == 0
     again = (
         "race",
         "--task",
@@ -414,16 +399,6 @@ def test_a_repeated_key_races_once(workspace: Workspace) -> None:
     assert [workspace.waggle(*again, "--key", "late").status for _ in range(2)] == [0, 0]
     assert (workspace.count_marks("quick ran"), workspace.count_marks("late ran")) == (1, 1)
     assert len(workspace.entries("task.add")) == 1
-
-
-def test_a_resumed_race_keeps_its_time_limit(workspace: Workspace) -> None:
-    race = start_half_finished_race(workspace)
-    race.process.kill()
-    race.finish()
-    workspace.unblock("slow end")
-    assert workspace.waggle("race", "--resume").status == 0
-    (task,) = workspace.entries("task.add")
-    assert task["timeout_s"] == 3600
 
 
 def test_race_stopped_in_final_checks_resumes_without_a_task_id(

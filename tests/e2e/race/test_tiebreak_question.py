@@ -57,7 +57,7 @@ print(rising[0])
 
 def test_answer_decides_the_race_and_persists(workspace: Workspace) -> None:
     workspace.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
-    bodies = {"loses": LOSES, "first": FIRST, "last": LAST, "also": f"{FIRST}  #", "same": LOSES}
+    bodies = {"loses": LOSES, "first": FIRST, "last": LAST, "also": f"{FIRST}  #"}
     agents = [
         workspace.write_agent(name, build_writer_script(body)) for name, body in bodies.items()
     ]

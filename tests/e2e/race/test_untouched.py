@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import os
 import stat
+import subprocess
 from pathlib import Path
 
 import pytest
 from tests.support.race.workspace import TEST, Workspace
+
+from waggle.git.locate import find_repository
+from waggle.worktree.change_monitor import describe_changes, take_snapshot
 
 WAGGLE_GIT_PATHS = ("waggle", "objects", "refs/waggle", "logs/refs/waggle")
 """Where waggle writes inside .git. Objects are only ever added."""
@@ -48,33 +52,30 @@ def create_user_state(workspace: Workspace) -> None:
     workspace.git("config", "user.name", "The User")
 
 
-def test_a_race_leaves_the_users_repository_byte_for_byte(subprocess_workspace: Workspace) -> None:
-    create_user_state(subprocess_workspace)
+def test_a_race_leaves_the_users_repository_byte_for_byte(workspace: Workspace) -> None:
+    create_user_state(workspace)
     before, old_objects = (
-        snapshot_files(subprocess_workspace.repo_root),
-        list_objects(subprocess_workspace),
+        snapshot_files(workspace.repo_root),
+        list_objects(workspace),
     )
     mtimes = {
-        path: (subprocess_workspace.repo_root / path).stat().st_mtime_ns
-        for path in ("calc.py", ".git/index")
+        path: (workspace.repo_root / path).stat().st_mtime_ns for path in ("calc.py", ".git/index")
     }
-    outcome = subprocess_workspace.race(
-        "--agent", subprocess_workspace.write_fixer(), "--agent", "false", "--test", TEST
-    )
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--agent", "false", "--test", TEST)
     assert outcome.result["touched"] == []
-    assert snapshot_files(subprocess_workspace.repo_root) == before
+    assert snapshot_files(workspace.repo_root) == before
     for path, mtime in mtimes.items():
-        assert (subprocess_workspace.repo_root / path).stat().st_mtime_ns == mtime
-    assert old_objects <= list_objects(subprocess_workspace)
+        assert (workspace.repo_root / path).stat().st_mtime_ns == mtime
+    assert old_objects <= list_objects(workspace)
     # Scanning the user's files leaves no copy of them in the object store.
-    blob = subprocess_workspace.git("hash-object", "dir/untracked.txt")
-    assert blob not in list_objects(subprocess_workspace)
+    blob = workspace.git("hash-object", "dir/untracked.txt")
+    assert blob not in list_objects(workspace)
     # The other commands that read or write the log leave it unchanged too.
     for args in (("choose",), ("show",), ("tasks",), ("log",), ("seal",), ("verify",),
                   ("rebuild",), ("digest",), ("doctor",), ("held",),
                   ("vote", outcome.result["winner"]["id"], "--up")):  # fmt: skip
-        subprocess_workspace.json(*args)
-    assert snapshot_files(subprocess_workspace.repo_root) == before
+        workspace.json(*args)
+    assert snapshot_files(workspace.repo_root) == before
 
 
 def test_the_users_hooks_never_run(workspace: Workspace) -> None:
@@ -120,20 +121,25 @@ TAMPERINGS = {
 
 
 @pytest.mark.parametrize("tampering", TAMPERINGS)
-def test_agent_changes_to_the_users_repository_are_reported(
+def test_each_change_to_the_users_repository_is_described(
     workspace: Workspace, tampering: str
 ) -> None:
     create_user_state(workspace)
     command, report = TAMPERINGS[tampering]
     workspace.git("commit", "-q", "--allow-empty", "-m", "later")
+    repository = find_repository(str(workspace.repo_root), {})
+    before = take_snapshot(repository)
     script = command.replace("$TOP", f'"{workspace.repo_root}"')
-    (workspace.agents / "rogue.sh").write_text(f"set -e\n{script}\necho x > calc.py\n")
-    outcome = workspace.race("--agent", f"sh {workspace.agents / 'rogue.sh'}", "--no-box")
-    assert outcome.get_run()["status"] == "done", outcome
-    assert any(row.startswith(report) for row in outcome.result["touched"]), outcome.result[
-        "touched"
-    ]
-    assert len(outcome.result["touched"]) == 1, outcome.result["touched"]
+    subprocess.run(["sh", "-c", script], check=True)
+    (change,) = describe_changes(before, take_snapshot(repository))
+    assert change.startswith(report)
+
+
+def test_agent_changes_to_the_users_repository_are_reported(workspace: Workspace) -> None:
+    rogue = workspace.agents / "rogue.sh"
+    rogue.write_text(f"git -C {workspace.repo_root} branch hijacked; echo x > calc.py")
+    (change,) = workspace.race("--agent", f"sh {rogue}", "--no-box").result["touched"]
+    assert change.startswith("refs/heads/hijacked was created at")
 
 
 def test_repository_changes_are_shown_in_text_output(workspace: Workspace) -> None:
