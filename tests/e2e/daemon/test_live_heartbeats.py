@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from tests.conftest import git
-from tests.e2e.daemon.test_up import TIMEOUT_S, clones, run_daemon, run_json
+from tests.e2e.daemon.test_up import POLL_INTERVAL_S, TIMEOUT_S, build_argv, clones, run_daemon
+from tests.support.race.workspace import run_json_in_process
 
 from waggle.state.presence import INTERVALS_MIN
 
@@ -17,9 +20,20 @@ __all__ = ["clones"]  # a fixture
 Agent = dict[str, Any]
 
 
+def run_json(directory: Path, *args: str) -> dict[str, object]:
+    """Run a command in a process of its own, which spaces out heartbeats."""
+    result = subprocess.run(
+        build_argv(*args, "--json"), cwd=directory, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    output = json.loads(result.stdout)
+    assert isinstance(output, dict)
+    return output
+
+
 def find_agent(directory: Path, name: str) -> Agent | None:
     """Return what a clone shows for an agent, if it knows the agent."""
-    agents = run_json(directory, "members")["agents"]
+    agents = run_json_in_process(directory, "members")["agents"]
     assert isinstance(agents, list)
     return next((member for member in agents if member["name"] == name), None)
 
@@ -38,6 +52,7 @@ def wait_for_agent(
         if member is not None and condition(member):
             return member
         assert time.monotonic() < deadline, f"{name} never {description}: {member}"
+        time.sleep(POLL_INTERVAL_S)
 
 
 def test_heartbeat_arrives_live_and_creates_no_git_object(clones: list[Path]) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import signal
 import socket
@@ -17,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import git
+from tests.support.race.workspace import run_json_in_process
 
 import waggle
 from waggle.errors import WaggleError
@@ -24,6 +24,7 @@ from waggle.log.entry import Entry
 from waggle.shapes import TaskAdd
 
 TIMEOUT_S = 90
+POLL_INTERVAL_S = 0.2
 
 
 @pytest.fixture
@@ -39,7 +40,7 @@ def clones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Pat
         for directory in directories:
             git(tmp_path, "clone", "-q", "seed", directory.name)
             git(directory, "remote", "remove", "origin")
-            run_json(directory, "init")
+            run_json_in_process(directory, "init")
         yield directories
 
 
@@ -47,21 +48,10 @@ def build_argv(*args: str) -> list[str]:
     return [sys.executable, "-m", "waggle", *args]
 
 
-def run_json(directory: Path, *args: str) -> dict[str, object]:
-    """Run a command that must succeed, and return its JSON output."""
-    result = subprocess.run(
-        build_argv(*args, "--json"), cwd=directory, capture_output=True, text=True, check=False
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
-    output = json.loads(result.stdout)
-    assert isinstance(output, dict)
-    return output
-
-
 def list_titles(directory: Path, *tokens: object) -> list[str]:
     """Return the sorted task titles of a clone, once it has the writes that `tokens` name."""
     after = [word for token in tokens for word in ("--after", str(token))]
-    tasks = run_json(directory, "tasks", "--wait", str(TIMEOUT_S), *after)["tasks"]
+    tasks = run_json_in_process(directory, "tasks", "--wait", str(TIMEOUT_S), *after)["tasks"]
     assert isinstance(tasks, list)
     return sorted(task["title"] for task in tasks)
 
@@ -86,21 +76,22 @@ def run_daemon(
 def test_writes_reach_the_other_daemon(clones: list[Path]) -> None:
     clone_a, clone_b = clones
     with run_daemon(clone_a), run_daemon(clone_b):
-        first_token = run_json(clone_a, "task", "add", "from one")["token"]
+        first_token = run_json_in_process(clone_a, "task", "add", "from one")["token"]
         assert list_titles(clone_b, first_token) == ["from one"]
-        second_token = run_json(clone_b, "task", "add", "from two")["token"]
+        second_token = run_json_in_process(clone_b, "task", "add", "from two")["token"]
         assert list_titles(clone_a, second_token) == ["from one", "from two"]
 
 
 def test_status_shows_how_many_replicas_have_the_entries(clones: list[Path]) -> None:
     clone_a, clone_b = clones
     with run_daemon(clone_a), run_daemon(clone_b):
-        list_titles(clone_b, run_json(clone_a, "task", "add", "spread")["token"])
+        list_titles(clone_b, run_json_in_process(clone_a, "task", "add", "spread")["token"])
         deadline = time.monotonic() + TIMEOUT_S
-        while not (replicas := run_json(clone_a, "status")["replicas"]):
+        while not (replicas := run_json_in_process(clone_a, "status")["replicas"]):
             assert time.monotonic() < deadline, "no daemon reported having the entry"
-    assert replicas == {run_json(clone_b, "status")["replica"]: 1}
-    assert run_json(clone_a, "status")["spread"] == [
+            time.sleep(POLL_INTERVAL_S)
+    assert replicas == {run_json_in_process(clone_b, "status")["replica"]: 1}
+    assert run_json_in_process(clone_a, "status")["spread"] == [
         {"first": 1, "last": 1, "remotes": 0, "replicas": 1}
     ]
 
@@ -108,7 +99,7 @@ def test_status_shows_how_many_replicas_have_the_entries(clones: list[Path]) -> 
 def test_late_daemon_receives_everything(clones: list[Path]) -> None:
     clone_a, clone_b = clones
     with run_daemon(clone_a):
-        token = run_json(clone_a, "task", "add", "early")["token"]
+        token = run_json_in_process(clone_a, "task", "add", "early")["token"]
         with run_daemon(clone_b):
             assert list_titles(clone_b, token) == ["early"]
 
@@ -117,11 +108,11 @@ def test_killed_daemon_loses_nothing_and_the_next_one_resumes(clones: list[Path]
     clone_a, clone_b = clones
     with run_daemon(clone_b):
         with run_daemon(clone_a) as first:
-            before = run_json(clone_a, "task", "add", "before")["token"]
+            before = run_json_in_process(clone_a, "task", "add", "before")["token"]
             list_titles(clone_b, before)
             first.send_signal(signal.SIGKILL)
             first.wait()
-        during = run_json(clone_a, "task", "add", "while no node ran")["token"]
+        during = run_json_in_process(clone_a, "task", "add", "while no node ran")["token"]
         with run_daemon(clone_a):
             assert list_titles(clone_b, during) == ["before", "while no node ran"]
 
@@ -129,9 +120,12 @@ def test_killed_daemon_loses_nothing_and_the_next_one_resumes(clones: list[Path]
 def test_suspended_daemon_blocks_nobody_and_catches_up(clones: list[Path]) -> None:
     clone_a, clone_b = clones
     with run_daemon(clone_a), run_daemon(clone_b) as other:
-        list_titles(clone_b, run_json(clone_a, "task", "add", "0")["token"])
+        list_titles(clone_b, run_json_in_process(clone_a, "task", "add", "0")["token"])
         other.send_signal(signal.SIGSTOP)
-        tokens = [run_json(clone_a, "task", "add", str(number))["token"] for number in range(1, 8)]
+        tokens = [
+            run_json_in_process(clone_a, "task", "add", str(number))["token"]
+            for number in range(1, 8)
+        ]
         other.send_signal(signal.SIGCONT)
         assert list_titles(clone_b, tokens[-1]) == [str(number) for number in range(8)]
 
@@ -143,7 +137,7 @@ def test_replica_has_only_one_daemon(clones: list[Path]) -> None:
         )
         assert second.returncode == 9
         assert str(first.pid) in second.stderr
-        assert run_json(clones[0], "status")["node"] is True
+        assert run_json_in_process(clones[0], "status")["node"] is True
 
 
 @pytest.mark.parametrize("stop_signal", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
@@ -156,7 +150,7 @@ def test_daemon_stops_cleanly_on_a_signal(clones: list[Path], stop_signal: signa
     assert not (clones[0] / ".git/waggle/bell").exists()
     assert not [name for _, _, names in os.walk(os.environ["XDG_RUNTIME_DIR"]) for name in names
                 if name.endswith(".sock")]  # fmt: skip
-    assert run_json(clones[0], "status")["node"] is False
+    assert run_json_in_process(clones[0], "status")["node"] is False
 
 
 async def collect_titles(entries: AsyncIterator[Entry], count: int) -> list[str]:
@@ -203,7 +197,7 @@ def test_api_daemon_serves_all_spaces(clones: list[Path]) -> None:
             return await asyncio.wait_for(following, TIMEOUT_S)
 
     for directory in clones:
-        run_json(directory, "task", "add", "begin", "--space", "reviews")
+        run_json_in_process(directory, "task", "add", "begin", "--space", "reviews")
     assert asyncio.run(work()) == ["begin", "read the greeting"]
 
 
@@ -227,7 +221,7 @@ def test_error_in_the_body_stops_the_daemon_and_propagates(clones: list[Path]) -
 
     with pytest.raises(KeyError, match="mine"):
         asyncio.run(work())
-    assert run_json(clones[0], "status")["node"] is False
+    assert run_json_in_process(clones[0], "status")["node"] is False
 
 
 def test_second_api_daemon_raises_busy(clones: list[Path]) -> None:
@@ -256,11 +250,12 @@ def test_hanging_remote_blocks_neither_other_remotes_nor_shutdown(
     with run_daemon(
         clone_a, unresponsive_remote, hub, env={"XDG_RUNTIME_DIR": str(clone_a)}
     ) as process:
-        run_json(clone_a, "task", "add", "through the hub")
+        run_json_in_process(clone_a, "task", "add", "through the hub")
         deadline = time.monotonic() + TIMEOUT_S
         while list_titles(clone_b) != ["through the hub"]:
             assert time.monotonic() < deadline, "the hub did not get it"
-            run_json(clone_b, "sync", hub)
+            time.sleep(POLL_INTERVAL_S)
+            run_json_in_process(clone_b, "sync", hub)
         process.send_signal(signal.SIGINT)
         process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0
@@ -269,11 +264,11 @@ def test_hanging_remote_blocks_neither_other_remotes_nor_shutdown(
 def test_one_daemon_serves_all_spaces_of_its_replica(clones: list[Path]) -> None:
     clone_a, clone_b = clones
     for directory in clones:
-        run_json(directory, "task", "add", "first", "--space", "reviews")
+        run_json_in_process(directory, "task", "add", "first", "--space", "reviews")
     with run_daemon(clone_a), run_daemon(clone_b):
         for space, title in (("main", "in main"), ("reviews", "in reviews")):
-            token = run_json(clone_a, "task", "add", title, "--space", space)["token"]
+            token = run_json_in_process(clone_a, "task", "add", title, "--space", space)["token"]
             args = ("--space", space, "--after", str(token), "--wait", str(TIMEOUT_S))
-            tasks = run_json(clone_b, "tasks", *args)["tasks"]
+            tasks = run_json_in_process(clone_b, "tasks", *args)["tasks"]
             assert isinstance(tasks, list)
             assert title in [task["title"] for task in tasks]

@@ -16,6 +16,7 @@ from typing import Any
 import psutil
 import pytest
 from tests.conftest import git
+from tests.support.race.workspace import run_json_in_process
 
 TIMEOUT_S = 90
 DEPLOY = """
@@ -67,9 +68,7 @@ class Devices:
 
     def waggle(self, device: str, *args: str, status: int = 0) -> Any:  # noqa: ANN401 - JSON
         """Run a waggle command and return its JSON result."""
-        output, _ = self.start(device, *args, "--json").communicate(timeout=TIMEOUT_S)
-        assert self._running.pop().returncode == status, output
-        return json.loads(output.splitlines()[-1])
+        return run_json_in_process(self.directory / device, *args, status=status)
 
     def close(self) -> None:
         """Kill the running processes and their descendants."""

@@ -28,11 +28,12 @@ def forge(tmp_path: Path) -> Iterator[GitLabWorld]:
 
 
 @pytest.fixture
-def project(tmp_path: Path, forge: GitLabWorld) -> Iterator[Workspace]:
+def project(workspace: Workspace, forge: GitLabWorld, monkeypatch: pytest.MonkeyPatch) -> Workspace:
     """Return a clone whose `[forge]` settings are on the target branch."""
-    project, location = Workspace(tmp_path), forge.location
+    project, location = workspace, forge.location
     for name in TOKEN_VARIABLES:
         project.env.pop(name, None)
+        monkeypatch.delenv(name, raising=False)
     project.env |= {"GITLAB_TOKEN": forge.get_token()}
     project.env |= dict.fromkeys(("GITLAB_HOST", HOST_VARIABLE), location.url)
 
@@ -46,8 +47,7 @@ def project(tmp_path: Path, forge: GitLabWorld) -> Iterator[Workspace]:
     options = ("--url", location.url, "--repository", location.repository)
     assert project.json("forge", "init", *options)["kind"] == "gitlab"
     push_policy((project.repo_root / ".waggle.toml").read_text())
-    yield project
-    project.close()
+    return project
 
 
 def test_issue_becomes_a_merged_merge_request(project: Workspace, forge: GitLabWorld) -> None:
