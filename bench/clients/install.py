@@ -29,6 +29,7 @@ PACKAGES: Mapping[str, Package] = {
     "codex-acp": Package("npm", "@agentclientprotocol/codex-acp", "2.13.0"),
     "copilot": Package("npm", "@github/copilot", "1.0.102"),
     "gemini": Package("npm", "@google/gemini-cli", "0.72.0"),
+    "mini-swe-agent": Package("pypi", "mini-swe-agent", "2.4.6"),
     "opencode": Package("npm", "opencode-ai", "1.19.5"),
     "qwen": Package("npm", "@qwen-code/qwen-code", "0.15.10"),
 }

@@ -175,7 +175,7 @@ class Chat:
         if isinstance(reply.arguments, str):
             kind, call = "custom", {"name": reply.tool, "input": reply.arguments}
         calls = [{"index": 0, "id": _generate_id("call"), "type": kind, kind: call}]
-        return {"role": "assistant", "content": None, "tool_calls": calls}
+        return {"role": "assistant", "content": reply.text or None, "tool_calls": calls}
 
     def _build_header(self, request: Json, kind: str) -> dict[str, Any]:
         return {

@@ -25,6 +25,8 @@ PASSED = "two and three are 5"
 """The test's output, which appears nowhere else."""
 PROMPT = "add gives wrong sums: make the test pass"
 FINAL_MESSAGE = "add subtracted; it adds now, and the test passes."
+SUBMIT_COMMAND = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+"""The command with which mini-swe-agent asks its model to finish."""
 
 _WORKING_DIR = re.compile(
     r"(?:working (?:in the )?directory|workspace directories|cwd)[^/\w<]{0,20}(/[^\s<>\"'*`\\)]+)",
@@ -78,6 +80,8 @@ def choose_reply(conversation: Conversation) -> Reply:
         if (step := _call_first_offered_tool(conversation, command, names))
     ]
     if conversation.results >= len(steps):
+        if SUBMIT_COMMAND in conversation.text:
+            return Reply(text=FINAL_MESSAGE, tool="bash", arguments={"command": SUBMIT_COMMAND})
         return Reply(text=FINAL_MESSAGE)
     return steps[conversation.results]
 

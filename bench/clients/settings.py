@@ -24,6 +24,8 @@ ENVIRONMENT: Mapping[str, str] = {
     "GEMINI_API_KEY": KEY,
     "GOOGLE_GEMINI_BASE_URL": "{model}",
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",
+    "MSWEA_COST_TRACKING": "ignore_errors",
+    "MSWEA_MODEL_NAME": f"openai/{NAME}",
     "OPENAI_API_BASE": "{model}/v1",
     "OPENAI_API_KEY": KEY,
     "OPENAI_BASE_URL": "{model}/v1",

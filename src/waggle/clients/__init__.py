@@ -18,10 +18,21 @@ from waggle.clients.codex import CODEX
 from waggle.clients.copilot import COPILOT
 from waggle.clients.cursor import CURSOR
 from waggle.clients.gemini import GEMINI
+from waggle.clients.mini_swe_agent import MINI_SWE_AGENT
 from waggle.clients.opencode import OPENCODE
 from waggle.clients.qwen import QWEN
 
-CLIENTS: tuple[Client, ...] = (AIDER, CLAUDE, CODEX, COPILOT, CURSOR, GEMINI, OPENCODE, QWEN)
+CLIENTS: tuple[Client, ...] = (
+    AIDER,
+    CLAUDE,
+    CODEX,
+    COPILOT,
+    CURSOR,
+    GEMINI,
+    MINI_SWE_AGENT,
+    OPENCODE,
+    QWEN,
+)
 
 CLIENTS_BY_NAME = {client.name: client for client in CLIENTS}
 SETUP_PRESETS = {client.name: client.setup for client in CLIENTS if client.setup}

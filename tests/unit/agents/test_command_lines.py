@@ -42,6 +42,7 @@ SANDBOXED_ARGS = {
     "copilot": "--no-ask-user --output-format json --allow-all-tools --allow-all-paths",
     "cursor": "-p --trust --output-format stream-json --force {prompt}",
     "gemini": "--skip-trust --output-format stream-json --yolo",
+    "mini-swe-agent": "--exit-immediately --yolo --task={prompt}",
     "opencode": "run --format json --print-logs --log-level ERROR --auto",
     "qwen": "--output-format stream-json --yolo",
 }
@@ -123,7 +124,7 @@ def test_sandboxed_client_gets_all_permissions(client: Client, tmp_path: Path) -
     for code, prompt in enumerate(PROMPTS[:4]):
         invocation = run_fake(tmp_path, resolve_agent_spec(client.name), prompt, code)
         args = shlex.split(SANDBOXED_ARGS[client.name])
-        assert invocation["argv"] == [prompt if arg == "{prompt}" else arg for arg in args]
+        assert invocation["argv"] == [arg.replace("{prompt}", prompt) for arg in args]
         assert invocation["stdin"] == prompt
         assert invocation["env"]["IS_SANDBOX"] == "1"
 
@@ -146,7 +147,11 @@ def test_clients_own_sandbox_is_off_where_sandboxes_do_not_nest() -> None:
     assert gemini.env["GEMINI_SANDBOX"] == "false"
 
 
-@every_client
+@pytest.mark.parametrize(
+    "client",
+    [item for item in CLIENTS if item.name != "mini-swe-agent"],
+    ids=lambda item: item.name,
+)
 def test_unsandboxed_client_may_run_tests_and_keeps_its_checks(client: Client) -> None:
     launched = build_launch(resolve_agent_spec(client.name), "go", sandboxed=False, tests=TESTS)
     line = shlex.join(launched.argv)
@@ -174,7 +179,9 @@ def test_command_line_is_split_like_a_shell(
     assert [allowed_commands.get_program_name(part) for part in actual] == programs
 
 
-@every_client
+@pytest.mark.parametrize(
+    "client", [item for item in CLIENTS if item.resume_args], ids=lambda item: item.name
+)
 def test_conversation_is_resumed_by_id(client: Client) -> None:
     args = build_launch(
         resolve_agent_spec(client.name), "go on", sandboxed=True, session="3f-1"
@@ -349,7 +356,7 @@ def test_prompt_that_cannot_be_passed_is_rejected() -> None:
 
 @every_client
 def test_prompt_of_any_length_is_delivered(client: Client) -> None:
-    if client.name != "cursor":
+    if "{prompt}" not in SANDBOXED_ARGS[client.name]:
         assert (
             build_launch(resolve_agent_spec(client.name), "x" * 5_000_000, sandboxed=True).stdin
             == b"x" * 5_000_000
