@@ -6,17 +6,9 @@ import re
 
 from waggle.clients import providers
 from waggle.clients.base import Client
-from waggle.clients.files import (
-    ClientFiles,
-)
-from waggle.clients.output.events import (
-    dollars_to_microusd,
-)
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-    sanitize_line,
-)
+from waggle.clients.files import ClientFiles
+from waggle.clients.output.events import dollars_to_microusd
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader, sanitize_line
 
 _STATUS = re.compile(
     r"Model: (?P<model>\S+) with"

@@ -8,30 +8,22 @@ from collections.abc import Mapping, Sequence
 
 from waggle.clients import allowed_commands, providers
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
-from waggle.clients.files import (
-    ClientConfig,
-    ClientFiles,
-    Login,
-    Refresher,
-)
+from waggle.clients.files import ClientConfig, ClientFiles, Login, Refresher
 from waggle.clients.output.client_errors import ClientErrorKind, classify_error
 from waggle.clients.output.events import (
-    Event,
+    ClientEvent,
     dollars_to_microusd,
     iter_records,
     join_texts,
     strip_error_brackets,
     sum_tokens,
 )
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-)
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.onboarding.jsonc import JsonEntry
 
 
-def parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     """Parse a Claude Code event. Some other clients print a subset of the same format."""
     kind = event["type"]
     if event.get("session_id"):
@@ -55,7 +47,7 @@ def parse_event(reader: TranscriptReader, event: Event) -> str | None:
     return None
 
 
-def _parse_system_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_system_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     if event.get("subtype") == "init":
         reader.update_summary(model=event.get("model"))
     if event.get("subtype") == "thinking_tokens":
@@ -70,7 +62,7 @@ def _parse_system_event(reader: TranscriptReader, event: Event) -> str | None:
     return reader.record_error(f"{reason}, retrying ({attempts})", classify_error(reason) or "lost")
 
 
-def _parse_assistant_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_assistant_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     message = event["message"]
     usage = message.get("usage") or {}
     if message.get("id") and usage:
@@ -103,13 +95,13 @@ _ERROR_KINDS: Mapping[str, ClientErrorKind] = {
 }
 
 
-def _count_tokens_by_model(usage_by_model: Event) -> dict[str, int]:
+def _count_tokens_by_model(usage_by_model: ClientEvent) -> dict[str, int]:
     """Return the tokens of each model in Claude Code's `modelUsage`."""
     names = "inputTokens", "outputTokens", "cacheReadInputTokens", "cacheCreationInputTokens"
     return {model: sum_tokens(usage, *names) for model, usage in usage_by_model.items()}
 
 
-def _parse_result_event(reader: TranscriptReader, event: Event) -> None:
+def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> None:
     for denial in event.get("permission_denials") or ():
         reader.record_refusal(denial.get("tool_use_id"))
     tokens_by_model = _count_tokens_by_model(event.get("modelUsage") or {})

@@ -9,24 +9,9 @@ from collections.abc import Sequence
 
 from waggle.clients import providers
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
-from waggle.clients.files import (
-    AGENTS_FILES,
-    ClientConfig,
-    ClientFiles,
-    Login,
-    Refresher,
-)
-from waggle.clients.output.events import (
-    Event,
-    iter_records,
-    join_texts,
-    sum_tokens,
-)
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-    sanitize_line,
-)
+from waggle.clients.files import AGENTS_FILES, ClientConfig, ClientFiles, Login, Refresher
+from waggle.clients.output.events import ClientEvent, iter_records, join_texts, sum_tokens
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader, sanitize_line
 from waggle.onboarding.installer import MCP_SERVER_NAME, Preset
 from waggle.onboarding.managed_blocks import MarkedLines, TomlEntry
 from waggle.utils.clock import NAME_CHARS_MAX
@@ -51,7 +36,7 @@ _SERVER_ENTRY = TomlEntry(
 """Without the approval mode, `codex exec` cancels every write (openai/codex#17843)."""
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     kind = event["type"]
     if kind == "thread.started":
         reader.record_session_id(event["thread_id"])
@@ -68,7 +53,7 @@ def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
     return None
 
 
-def _parse_item(reader: TranscriptReader, kind: str, item: Event) -> str | None:
+def _parse_item(reader: TranscriptReader, kind: str, item: ClientEvent) -> str | None:
     item_type = item["type"]
     if item_type == "agent_message":
         return reader.record_message(item["text"])

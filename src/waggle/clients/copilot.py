@@ -7,25 +7,14 @@ from collections.abc import Sequence
 
 from waggle.clients import allowed_commands
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
-from waggle.clients.files import (
-    AGENTS_FILES,
-    ClientFiles,
-    KeyringLogin,
-    build_keyring_lookups,
-)
-from waggle.clients.output.events import (
-    Event,
-    join_texts,
-)
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-)
+from waggle.clients.files import AGENTS_FILES, ClientFiles, KeyringLogin, build_keyring_lookups
+from waggle.clients.output.events import ClientEvent, join_texts
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.onboarding.jsonc import JsonEntry
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     kind, data = event["type"], event.get("data") or {}
     if kind == "tool.execution_start":
         reader.update_summary(model=data.get("model"))

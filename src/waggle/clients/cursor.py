@@ -4,23 +4,14 @@ from __future__ import annotations
 
 from waggle.clients import claude
 from waggle.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
-from waggle.clients.files import (
-    AGENTS_FILES,
-    ClientFiles,
-)
-from waggle.clients.output.events import (
-    Event,
-    join_texts,
-)
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-)
+from waggle.clients.files import AGENTS_FILES, ClientFiles
+from waggle.clients.output.events import ClientEvent, join_texts
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.onboarding.jsonc import JsonEntry
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     """Parse an event in Claude Code's format, with Cursor's own for thinking and tools."""
     activity = claude.parse_event(reader, event)
     if event["type"] == "thinking":

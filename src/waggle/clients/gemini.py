@@ -15,7 +15,7 @@ from waggle.clients.files import (
     build_keyring_lookups,
 )
 from waggle.clients.output.events import (
-    Event,
+    ClientEvent,
     iter_records,
     join_texts,
     strip_error_brackets,
@@ -30,7 +30,7 @@ from waggle.onboarding.jsonc import JsonEntry
 RETRY_PATTERN = r'^Attempt \d+ failed with status .*?"message":"([^"]+)"'
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     kind = event["type"]
     if kind == "init":
         reader.record_session_id(event["session_id"])
@@ -50,7 +50,7 @@ def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
     return None
 
 
-def _parse_result_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     reader.has_final_usage = True
     stats = event.get("stats") or {}
     models = stats.get("models") or {}

@@ -6,22 +6,9 @@ import re
 
 from waggle.clients import providers
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
-from waggle.clients.files import (
-    AGENTS_FILES,
-    ClientFiles,
-    Login,
-)
-from waggle.clients.output.events import (
-    Event,
-    dollars_to_microusd,
-    join_texts,
-    sum_tokens,
-)
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-    sanitize_line,
-)
+from waggle.clients.files import AGENTS_FILES, ClientFiles, Login
+from waggle.clients.output.events import ClientEvent, dollars_to_microusd, join_texts, sum_tokens
+from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader, sanitize_line
 from waggle.onboarding.installer import ARGUMENTS, COMMAND, MCP_SERVER_NAME, Preset
 from waggle.onboarding.jsonc import JsonEntry
 from waggle.utils.clock import NAME_CHARS_MAX
@@ -29,7 +16,7 @@ from waggle.utils.clock import NAME_CHARS_MAX
 _REFUSAL = re.compile(r"The user (?:rejected permission|has specified a rule)")
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     kind, part = event["type"], event.get("part") or {}
     reader.record_session_id(event["sessionID"])
     if kind == "tool_use":

@@ -6,14 +6,9 @@ import re
 
 from waggle.clients import claude, gemini, providers
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
-from waggle.clients.files import (
-    AGENTS_FILES,
-    ClientFiles,
-)
+from waggle.clients.files import AGENTS_FILES, ClientFiles
 from waggle.clients.output.client_errors import classify_error
-from waggle.clients.output.events import (
-    Event,
-)
+from waggle.clients.output.events import ClientEvent
 from waggle.clients.output.transcript_parser import (
     MESSAGE_CHARS_MAX,
     OutputFormat,
@@ -21,7 +16,7 @@ from waggle.clients.output.transcript_parser import (
 )
 
 
-def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
+def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     if event["type"] == "result" and not event.get("is_error"):
         event = {**event, "subtype": None}  # it claims success even after an error
     elif event["type"] == "assistant" and _is_error_message(event["message"]):
@@ -29,7 +24,7 @@ def _parse_event(reader: TranscriptReader, event: Event) -> str | None:
     return claude.parse_event(reader, event)
 
 
-def _is_error_message(message: Event) -> bool:
+def _is_error_message(message: ClientEvent) -> bool:
     """Return whether `message` is an error. It has no mark, but no model produced its tokens."""
     has_tokens = (message.get("usage") or {}).get("output_tokens")
     texts = (part["text"] for part in message["content"] if part["type"] == "text")

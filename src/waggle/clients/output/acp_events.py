@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from waggle.clients.output.events import Event
+from waggle.clients.output.events import ClientEvent
 from waggle.clients.output.transcript_parser import TranscriptReader
 from waggle.utils.text import sanitize_line
 
@@ -23,7 +23,7 @@ _UNFINISHED_REASONS: Mapping[str, str] = {
 }
 
 
-def apply_event_to_reader(reader: TranscriptReader, event: Event) -> str | None:
+def apply_event_to_reader(reader: TranscriptReader, event: ClientEvent) -> str | None:
     """Apply `event` to `reader`, and return the agent's current activity if it reports one."""
     kind = event["type"]
     if kind == "session":
@@ -47,7 +47,7 @@ def apply_event_to_reader(reader: TranscriptReader, event: Event) -> str | None:
     return None
 
 
-def _record_tool_call(reader: TranscriptReader, event: Event) -> str:
+def _record_tool_call(reader: TranscriptReader, event: ClientEvent) -> str:
     """Record a tool call, or the refusal of one that was announced before."""
     subject = event["what"]
     if event["type"] == "refused":
@@ -57,7 +57,7 @@ def _record_tool_call(reader: TranscriptReader, event: Event) -> str:
     return reader.record_tool_call(_TOOL_BY_KIND.get(event["kind"], subject), tool_input)
 
 
-def _record_usage(reader: TranscriptReader, event: Event) -> None:
+def _record_usage(reader: TranscriptReader, event: ClientEvent) -> None:
     """Add a turn's tokens, or record the cost of the whole conversation so far."""
     if event.get("tokens"):
         reader.record_step_usage(None, int(event["tokens"]))
@@ -65,7 +65,7 @@ def _record_usage(reader: TranscriptReader, event: Event) -> None:
         reader.record_total_usage(microusd=int(event["microusd"]))
 
 
-def _record_turn_end(reader: TranscriptReader, event: Event) -> None:
+def _record_turn_end(reader: TranscriptReader, event: ClientEvent) -> None:
     """Record why a turn ended, according to its stop reason."""
     message, reason = event["words"], event["why"]
     if event["model"]:

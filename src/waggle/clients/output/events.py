@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-Event = Mapping[str, Any]
+ClientEvent = Mapping[str, Any]
 RECORD_CHARS_MAX = 4 * 1024 * 1024
 """A longer line of a session file is a tool's output, not a record of usage."""
 _TEXT_FIELDS = (
@@ -39,7 +39,7 @@ def join_texts(value: object) -> str:
     return value if isinstance(value, str) else ""
 
 
-def iter_records(text: str, word: str) -> Iterator[Event]:
+def iter_records(text: str, word: str) -> Iterator[ClientEvent]:
     """Yield the JSON lines of `text` that contain the string `word`."""
     for line in text.split("\n"):
         if f'"{word}"' in line and len(line) <= RECORD_CHARS_MAX:

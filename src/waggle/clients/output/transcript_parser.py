@@ -28,7 +28,7 @@ from waggle.clients.output.client_errors import (
     classify_error,
     is_error_notice,
 )
-from waggle.clients.output.events import Event
+from waggle.clients.output.events import ClientEvent
 from waggle.clients.output.final_message import FinalMessage
 from waggle.clients.output.refusals import Refusals
 from waggle.clients.output.reset_times import parse_reset_time
@@ -67,7 +67,7 @@ class TranscriptSummary(Struct, frozen=True, kw_only=True):
 class OutputFormat(Struct, frozen=True, kw_only=True):
     """How to read one client's output. Its parsers return the current activity, if there is one."""
 
-    parse_event: Callable[[TranscriptReader, Event], str | None] | None = None
+    parse_event: Callable[[TranscriptReader, ClientEvent], str | None] | None = None
     """Records a JSON event in the reader. It may raise if the event has an unknown form."""
     parse_line: Callable[[TranscriptReader, str], str | None] = lambda _reader, _text: None
     """Records a line that is not an event."""
