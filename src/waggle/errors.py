@@ -9,17 +9,14 @@ docs/reference/errors.md is generated from this module.
 from __future__ import annotations
 
 from errno import EACCES, EDQUOT, EIO, ENOSPC, EROFS
+from typing import Literal, TypeAlias
 
-TYPE_CHECKING = False  # a command that the broker runs does not import `typing`
-if TYPE_CHECKING:
-    from typing import Literal, TypeAlias
-
-    ErrorCode: TypeAlias = Literal[
-        "internal", "usage", "invalid", "not_found", "ambiguous", "limit", "held", "would_lose",
-        "not_allowed", "no_repository", "not_initialised", "environment", "unreachable", "in_doubt",
-        "unfinished", "damaged", "busy", "behind", "failed", "undecided", "not_run", "interrupted",
-        "not_pushed",
-    ]  # fmt: skip
+ErrorCode: TypeAlias = Literal[
+    "internal", "usage", "invalid", "not_found", "ambiguous", "limit", "held", "would_lose",
+    "not_allowed", "no_repository", "not_initialised", "environment", "unreachable", "in_doubt",
+    "unfinished", "damaged", "busy", "behind", "failed", "undecided", "not_run", "interrupted",
+    "not_pushed",
+]  # fmt: skip
 
 
 class ErrorKind:

@@ -8,10 +8,10 @@ from __future__ import annotations
 import os
 import sys
 import time
+from typing import TYPE_CHECKING
 
 from waggle.errors import ERROR_KINDS, WaggleError
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from waggle.space import Runtime
 

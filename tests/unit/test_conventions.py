@@ -253,7 +253,7 @@ def test_small_commands_import_no_unused_library() -> None:
         "for name in ('beat', 'vote', 'status', 'task list', 'task add', 'prime'):\n"
         "    load_command(name)\n"
         "heavy = {'pygit2', 'cryptography', 'rich', 'psutil', 'asyncio', 'xml', 'mcp'}\n"
-        "heavy |= {'waggle.testrunner', 'waggle.worktree', 'hashlib', 'shlex'}\n"
+        "heavy |= {'waggle.testrunner', 'waggle.worktree', 'shlex'}\n"
         "print(*heavy & {*sys.modules})"
     )
     process = subprocess.run(

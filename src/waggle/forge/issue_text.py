@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
+from hashlib import blake2b
 
 from waggle.forge.issue_facts import ApprovedText, MaintainerComment, TextRefusal
 from waggle.forge.model import Issue, LabelEvent
 from waggle.forge.untrusted_text import clean_text
 from waggle.state.forge import TaskIssueLink
-from waggle.utils.ids import blake2b
 from waggle.utils.text import format_count, sanitize_line
 
 PROMPT_BYTES_MAX = 28_000

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
+from hashlib import blake2b
 
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
@@ -15,7 +16,6 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.forge import TaskIssueLink, list_accounts, read_issue_links
 from waggle.state.forge_entries import ForgeAccount
 from waggle.store.journal import Written
-from waggle.utils.ids import blake2b
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.settings.forge_settings import ForgeSettings, is_repository_name

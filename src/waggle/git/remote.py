@@ -14,6 +14,7 @@ import os
 import re
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from hashlib import blake2b
 from typing import TypeVar
 
 import msgspec
@@ -25,7 +26,7 @@ from waggle.git.locate import ARCHIVE_DIR
 from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git
 from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.ids import blake2b, is_replica_id
+from waggle.utils.ids import is_replica_id
 
 UNKNOWN_REFS_MAX = 1_000
 """The limit on unknown replicas' refs per fetch. Adding more devices takes several syncs."""

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from hashlib import blake2b
 
 from waggle.errors import WaggleError
 from waggle.log.entry import encode_canonical
 from waggle.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
-from waggle.utils.ids import blake2b
 
 
 def validate_name(label: str, text: str) -> str:

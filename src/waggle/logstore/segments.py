@@ -6,6 +6,7 @@ Anything that fails verification is rejected with a reason, and tips.py decides 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from hashlib import blake2b
 
 import msgspec
 from msgspec import Struct
@@ -27,7 +28,7 @@ from waggle.log.sshsig import format_public_key, verify_and_get_public_key
 from waggle.store.identity import encode_reappended_body
 from waggle.store.journal import Journal, PendingLine
 from waggle.utils.clock import SEGMENT_BYTES_MAX, is_in_future
-from waggle.utils.ids import blake2b, derive_replica_id
+from waggle.utils.ids import derive_replica_id
 
 SIGNING_KEYS_MAX = 1 << 16
 """The number of commits whose verified signature a process remembers, at about 170 bytes each."""

@@ -20,6 +20,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache, partial
+from hashlib import blake2b
 from itertools import pairwise
 from typing import Literal
 
@@ -41,7 +42,6 @@ from waggle.ranking.rules import (
     is_untrusted,
 )
 from waggle.ranking.verdicts import format_verdict
-from waggle.utils.ids import blake2b
 from waggle.utils.model import Model, make_alias_property
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]

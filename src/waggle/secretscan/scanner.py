@@ -15,7 +15,6 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from functools import cache
 from itertools import accumulate
 from typing import TYPE_CHECKING
 
@@ -49,12 +48,6 @@ class SecretFinding(Struct, frozen=True, kw_only=True):
 
 class DiffFormatError(ValueError):
     """The text is not a complete unified git diff, so it cannot be confirmed to be clean."""
-
-
-@cache
-def _compile_pattern(pattern: str) -> re.Pattern[str]:
-    """Compile a pattern on first use, because every command imports this table."""
-    return re.compile(pattern, re.ASCII)
 
 
 _URL_PART = r"[^\s:/?#\[\]@!$&'()*+,;=]"
@@ -205,7 +198,7 @@ def _find_tokens(text: str) -> Iterator[tuple[int, str]]:
     """Yield the offset and rule name of each token in `text`."""
     for rule, literal, pattern in _TOKEN_RULES:
         if literal in text:
-            for match in _compile_pattern(pattern).finditer(text):
+            for match in re.finditer(pattern, text, re.ASCII):
                 if not match.re.groups or _is_non_placeholder_value(match[1] or ""):
                     yield match.start(), rule
 

@@ -16,13 +16,13 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from hashlib import blake2b
 from itertools import groupby
 from operator import itemgetter
 from typing import Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
-from waggle.utils.ids import blake2b
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 ALWAYS = 2**63 - 1

@@ -183,8 +183,6 @@ class Peer:
         self.settings = settings
         self.project = project
         self.replica = replica
-        self.malformed_count = 0
-        """The number of malformed messages."""
         self._events = Inbox[PeerEvent](bytes_max=EVENTS_BYTES_MAX, wake=wake)
         self._queries = Inbox[SpaceQuery](
             bytes_max=QUERIES_BYTES_MAX, wake=wake, discard=lambda query: query.request.drop()
@@ -377,16 +375,13 @@ class Peer:
     def on_message(self, session: ZenohSession, key: MessageKey, data: bytes) -> None:  # noqa: ARG002
         """Queue a message for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
-        if space is None:
-            self.on_malformed()
-        else:
+        if space is not None:
             self._events.put(key.replica, PeerEvent(space, key.replica, key.topic, data), len(data))
 
     def on_query(self, key: MessageKey, request: IncomingQuery) -> None:
         """Queue a request for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None:
-            self.on_malformed()
             request.drop()
         else:
             self._queries.put(key.replica, SpaceQuery(space, request), len(request.data))
@@ -411,10 +406,6 @@ class Peer:
                 self._present.pop(presence_key, None)
         kind = TOPIC_PRESENCE if is_present else "gone"
         self._events.put(key.replica, PeerEvent(space, key.replica, kind), 0)
-
-    def on_malformed(self) -> None:
-        """Count a malformed message. Runs on a Zenoh thread."""
-        self.malformed_count += 1
 
 
 def make_loop_waker(

@@ -13,12 +13,12 @@ from __future__ import annotations
 
 import os
 import re
+from hashlib import blake2b
 
 from msgspec import Struct
 
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import RemoteProblem
-from waggle.utils.ids import blake2b
 
 LOCAL_INTERVAL_S = 1.0
 """The seconds between syncs with a remote on this machine."""

@@ -283,9 +283,6 @@ class SessionHandler(Protocol):
     ) -> None:
         """Handle a daemon connecting or disconnecting."""
 
-    def on_malformed(self) -> None:
-        """Count a malformed message."""
-
 
 class IncomingQuery:
     """A request from another daemon that awaits a response."""
@@ -470,24 +467,19 @@ class ZenohSession:
     def _on_sample(self, sample: zenoh.Sample) -> None:
         key = parse_key(str(sample.key_expr))
         is_put = sample.kind == zenoh.SampleKind.PUT
-        if key is None or not is_put or len(sample.payload) > MESSAGE_BYTES_MAX:
-            self._handler.on_malformed()
-        else:
+        if key is not None and is_put and len(sample.payload) <= MESSAGE_BYTES_MAX:
             self._handler.on_message(self, key, sample.payload.to_bytes())
 
     def _on_query(self, query: zenoh.Query) -> None:
         key = parse_key(str(query.key_expr))
         if key is None or (query.payload and len(query.payload) > MESSAGE_BYTES_MAX):
-            self._handler.on_malformed()
             query.drop()  # type: ignore[no-untyped-call]
         else:
             self._handler.on_query(key, IncomingQuery(query, key.to_key_expr()))
 
     def _on_presence_token(self, sample: zenoh.Sample) -> None:
         key = parse_key(str(sample.key_expr))
-        if key is None:
-            self._handler.on_malformed()
-        else:
+        if key is not None:
             self._handler.on_presence_change(
                 self, key, is_present=sample.kind == zenoh.SampleKind.PUT
             )

@@ -11,6 +11,7 @@ import contextlib
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from hashlib import blake2b
 
 import msgspec
 from msgspec import Struct
@@ -34,7 +35,6 @@ from waggle.testrunner.read_observer import ReadObserver
 from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
-from waggle.utils.ids import blake2b
 from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.worktree import commits, run_dirs

@@ -11,6 +11,7 @@ import tempfile
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from hashlib import blake2b
 
 import msgspec
 from msgspec import Struct
@@ -29,7 +30,6 @@ from waggle.testrunner.results import TestResults
 from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
-from waggle.utils.ids import blake2b
 from waggle.utils.text import format_test_names
 from waggle.worktree import commits
 from waggle.worktree.run_dirs import remove_run_dir

@@ -8,17 +8,11 @@ everything before it in its log.
 from __future__ import annotations
 
 from collections.abc import Collection
+from hashlib import blake2b
 
 from waggle.errors import WaggleError
 from waggle.utils.clock import SPACE_CHARS_MAX
 
-try:
-    # The same function as in `hashlib`, which also loads OpenSSL and would slow down every command.
-    import _blake2 as _hashes
-except ImportError:
-    import hashlib as _hashes  # type: ignore[no-redef]
-
-blake2b = _hashes.blake2b
 ID_CHARS = 64
 REPLICA_CHARS = 32
 PREFIX_CHARS_MIN = 4

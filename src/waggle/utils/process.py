@@ -16,10 +16,9 @@ import re
 import signal
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from hashlib import blake2b
 from types import FrameType
 from typing import IO, TYPE_CHECKING, NamedTuple, Self
-
-from waggle.utils.ids import blake2b
 
 if TYPE_CHECKING:
     from subprocess import Popen

@@ -14,6 +14,7 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
+from hashlib import blake2b
 from importlib import import_module
 from typing import Protocol
 
@@ -24,7 +25,6 @@ from waggle.log.chain import Head
 from waggle.log.entry import Body, Entry, build_decoders
 from waggle.log.invitations import POOL_KINDS
 from waggle.log.statements import SignedStatement, find_rejection_reason
-from waggle.utils.ids import blake2b
 from waggle.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,

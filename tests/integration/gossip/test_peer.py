@@ -20,7 +20,7 @@ from tests.support.gossip.nodes import TIMEOUT_S, PeerGroup, wait_until
 
 from waggle.errors import WaggleError
 from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, make_loop_waker
-from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, MessageKey, compute_space_key
+from waggle.sync.wire import MESSAGE_BYTES_MAX, MessageKey, compute_space_key
 from waggle.sync.zenoh import LiveSettings
 
 PROJECT = "ab" * 16
@@ -302,7 +302,7 @@ def test_slow_consumer_drops_the_newest_messages(
 # --- Hostile peers -------------------------------------------------------------------------------
 
 
-def test_malformed_messages_are_counted_and_others_get_through(
+def test_malformed_messages_are_dropped_and_others_get_through(
     open_peer: PeerFactory, open_hostile_session: SessionFactory
 ) -> None:
     peer_a, hostile = open_peer(ONE), open_hostile_session()
@@ -319,9 +319,6 @@ def test_malformed_messages_are_counted_and_others_get_through(
     peer_a.wait_for_message(b"end")
     assert [item for item in peer_a.events if item.kind != "said"] == []
     assert peer_a.list_texts() == [b"end"]
-    # The wildcard key matches one subscription per topic. The far too large message is never
-    # reassembled.
-    assert peer_a.peer.malformed_count == len(PUBLISHED_TOPICS) + 1 + 1 + 1 + 1
 
 
 def test_blocking_requester_stalls_neither_publisher_nor_link(open_peer: PeerFactory) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from hashlib import blake2b
 from typing import Literal
 
 from msgspec import Struct
@@ -26,7 +27,7 @@ from waggle.state.registers import Register
 from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
 from waggle.state.task_lists import TaskDependency
 from waggle.state.tasks import Task
-from waggle.utils.ids import blake2b, normalize_id_prefix, require_unique_match
+from waggle.utils.ids import normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_epoch_ms,

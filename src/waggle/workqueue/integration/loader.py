@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from hashlib import blake2b
 from sys import intern
 
 import msgspec
@@ -24,7 +25,7 @@ from waggle.state.fields import FieldWrite
 from waggle.state.runs import PlannedRun
 from waggle.state.tasks import Task, read_latest_edits
 from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.ids import blake2b, get_writer_replica
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count
 from waggle.view.pools import filter_enrolled, is_enrolled
 from waggle.view.trust import get_trusted_replicas

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from hashlib import blake2b
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -16,7 +17,6 @@ from msgspec.structs import replace
 
 from waggle.space import LocalSpace
 from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.ids import blake2b
 from waggle.view.accepted_vector import join_accepted_head_ids
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration import refs, target
