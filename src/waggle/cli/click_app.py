@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
@@ -187,6 +186,8 @@ def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> W
 
 def _format_similar_commands_hint(word: str) -> str:
     """Return a hint with the commands that resemble `word`, or an empty string."""
+    from difflib import get_close_matches  # imported lazily: every command loads this module
+
     if word.startswith("-"):
         return "Options must come after the command. "
     groups = {name.partition(" ")[0] for name in COMMAND_NAMES if " " in name}
@@ -379,6 +380,8 @@ def _print_help(subject: Sequence[str]) -> NoReturn:
 
 
 def _build_unknown_topic_error(name: str) -> WaggleError:
+    from difflib import get_close_matches
+
     known_names = [*help_topics.TOPIC_NAMES, *help_topics.GROUP_SUMMARIES, *COMMAND_NAMES]
     matches = get_close_matches(name, known_names, n=1, cutoff=0.7)
     suggestion = f"Did you mean `waggle help {matches[0]}`? " if matches else ""
