@@ -52,7 +52,10 @@ def make_image(path: str, size: int) -> str:
     require_mount_support("mkfs.ext4", "losetup")
     with open(path, "wb") as file:
         file.truncate(size)
-    completed = subprocess.run(["mkfs.ext4", "-q", "-F", path], capture_output=True, check=False)
+    # Use the block size of real disks. With the 1 KiB of small ones, SQLite reserves only part of
+    # each page that it maps, and gets SIGBUS if the disk has no room for the rest.
+    argv = ["mkfs.ext4", "-q", "-F", "-b", "4096", path]
+    completed = subprocess.run(argv, capture_output=True, check=False)
     assert completed.returncode == 0, completed.stderr.decode()
     return path
 
