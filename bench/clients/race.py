@@ -91,7 +91,7 @@ def measure_repair(client: str, sample: SampleProject, *options: str) -> RepairR
     events = [json.loads(line) for line in completed.stdout.splitlines()]
     result: dict[str, Any] = events[-1]
     (run,) = result["runs"]
-    logs = {event["log"] for event in events[:-1] if event.get("log")}
+    logs = {event["log"] for event in events[:-1] if event.get("event") == "started"}
     printed = "".join(Path(log).read_text(encoding="utf-8", errors="replace") for log in logs)
     return RepairResult(
         repaired=completed.returncode == 0,
