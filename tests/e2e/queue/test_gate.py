@@ -90,6 +90,8 @@ def test_honest_changes_land_in_written_order_with_their_verdicts(project: Proje
     assert project.list_kinds() == ["no_code_change", "verified", "unverified", "no_code_change"]
     assert "test_double" in project.list_verdicts()[1]["proving_tests"][0]
     assert project.list_test_runs().count("branch") == 1, "they are tested together"
+    reasons = [entry.get("review") for entry in project.entries("candidate.publish")]
+    assert reasons[2:] == [None, NEWER_GATE], "older versions must not judge what they would evict"
 
 
 def test_a_line_with_a_dependency_keeps_its_place_in_an_imported_list(project: Project) -> None:
@@ -105,14 +107,6 @@ def test_a_line_with_a_dependency_keeps_its_place_in_an_imported_list(project: P
     started = order.read_text()
     assert started[0] == "1"
     assert started.index("4") < min(started.index("3"), started.index("5"))
-
-
-def test_older_versions_are_kept_from_judging_what_they_would_evict(project: Project) -> None:
-    project.change({"other.py": "VALUE = 1\n"})
-    project.change({"tests/test_app.py": None, "tests/test_moved.py": write_test(CHECK)})
-    assert project.run_queue()["counts"] == {"done": 2}
-    reasons = [entry.get("review") for entry in project.entries("candidate.publish")]
-    assert reasons == [None, NEWER_GATE]
 
 
 def test_one_approve_and_one_land_finish_without_an_agent_or_a_test(project: Project) -> None:
@@ -301,7 +295,10 @@ def test_the_operators_reason_reaches_the_next_attempt(
     save = "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])"
     task = project.change({"notes.md": "x"}, then=save)
     project.run_queue()
+    assert project.json("task", "list")["tasks"] == []
     project.json("reject", task, "--reason", "write it in Latin")
+    assert [item["id"] for item in project.json("task", "list")["tasks"]] == [task]
+    assert not project.json("task", "list", "--conflicts")["tasks"]
     project.run_queue()
     assert "write it in Latin" in project.content("waggle/next", "prompt.txt")
     project.json("reject", task, "--reason", "still no Latin")

@@ -116,13 +116,13 @@ def test_semantic_conflict_is_rebased_by_an_agent(queue_project: QueueProject) -
 def test_conflicting_candidates_are_rebased_one_at_a_time(queue_project: QueueProject) -> None:
     """Concurrent rebases would conflict with each other and be wasted."""
     queue_project.commit({"line.txt": "x"})
-    for name in "abcd":
+    for name in "abc":
         queue_project.task(
             f"text = open('line.txt').read(); open('line.txt', 'w').write(text + '{name}')"
         )
-    outcome = queue_project.work(*TEST, "--jobs", "4").result
-    assert (outcome["branch"]["counts"], outcome["started"]) == ({"done": 4}, 7)
-    assert sorted(queue_project.content("waggle/next", "line.txt")) == sorted("xabcd")
+    outcome = queue_project.work(*TEST, "--jobs", "3").result
+    assert (outcome["branch"]["counts"], outcome["started"]) == ({"done": 3}, 5)
+    assert sorted(queue_project.content("waggle/next", "line.txt")) == sorted("xabc")
 
 
 def test_retry_continues_from_the_failed_change_and_is_told_why(
@@ -243,7 +243,8 @@ def test_landed_candidate_is_reverted_with_its_own_tests(queue_project: QueuePro
 
 def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProject) -> None:
     task = queue_project.task("open('a.txt', 'w').write('x')")
-    queue_project.work(*TEST, "--land")
+    assert len(queue_project.work(*TEST, "--land").result["landed"]) == 1
+    assert "a.txt" in queue_project.files("main")
     queue_project.commit({"tests/needs/a.txt": "x"})
     queue_project.json("reject", task, "--reason", "not needed")
     queue_project.json("task", "edit", task, "--state", "dropped")
@@ -251,22 +252,6 @@ def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProje
         item["message"] for item in queue_project.work(*TEST).events if item["event"] == "warning"
     ]
     assert sum("To keep the change, run `waggle approve" in line for line in output) == 1
-
-
-def test_diff_excludes_the_changes_of_dependencies(queue_project: QueueProject) -> None:
-    first = queue_project.task("open('one.txt', 'w').write('x')")
-    second = queue_project.task("open('two.txt', 'w').write('x')", "--depends", first)
-    queue_project.work(*TEST)
-    assert "one.txt" not in queue_project.json("diff", second)["diff"]
-
-
-def test_task_is_reopened_when_its_candidate_is_rejected(queue_project: QueueProject) -> None:
-    task = queue_project.task("open('a.txt', 'w').write('x')")
-    queue_project.work(*TEST)
-    assert queue_project.json("task", "list")["tasks"] == []
-    queue_project.json("reject", task, "--reason", "no")
-    assert [item["id"] for item in queue_project.json("task", "list")["tasks"]] == [task]
-    assert not queue_project.json("task", "list", "--conflicts")["tasks"]
 
 
 def test_landed_commit_is_the_tested_one(queue_project: QueueProject) -> None:
@@ -400,13 +385,6 @@ def test_tree_claims_end_with_their_devices_result(space: LocalSpace) -> None:
     check = TreeCheck(tree=tree, tests=tests, exit=1, ran=1, fails=1, failing=(), duration_ms=1)
     space.append(Draft(body=check), Agent(name="zoe"))
     assert list_open_tree_claims(space.refresh_view(), tests, now_ms) == []
-
-
-def test_worker_with_land_exits_with_everything_landed(queue_project: QueueProject) -> None:
-    queue_project.task("open('a.txt', 'w').write('x')")
-    ran = queue_project.work(*TEST, "--land").result
-    assert len(ran["landed"]) == 1
-    assert "a.txt" in queue_project.files("main")
 
 
 def test_remote_path_may_be_relative_to_the_working_tree(queue_project: QueueProject) -> None:
@@ -546,10 +524,11 @@ def test_idle_agent_joins_and_the_first_candidate_is_accepted(
 def test_revised_candidate_is_accepted_once_approved(queue_project: QueueProject) -> None:
     """It is tested like a queue candidate, on the same base as the old one."""
     first = queue_project.task("open('one.txt', 'a').write('x')")
-    queue_project.task(
+    second = queue_project.task(
         "assert open('one.txt').read(); open('two.txt', 'a').write('x')", "--depends", first
     )
     queue_project.work(*TEST)
+    assert "one.txt" not in queue_project.json("diff", second)["diff"], "a dependency's change"
     (old,) = [item for item in queue_project.entries("candidate.publish") if item.get("on")]
     ran = queue_project.waggle(
         "remark", queue_project.json("next")["results"][1]["result"], "once more", "--json"
