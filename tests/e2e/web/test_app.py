@@ -30,7 +30,9 @@ def list_race_pages(task: str) -> tuple[str, ...]:
 # --- access control ------------------------------------------------------------------------------
 
 
-def test_only_the_full_url_gives_access(web_project: WebProject) -> None:
+def test_only_the_full_url_gives_access_and_responses_have_security_headers(
+    web_project: WebProject,
+) -> None:
     secret = urlsplit(web_project.start_web_ui()).path
     assert web_project.get().status == 200
     for path in ("/", "/wrong/", secret[:-2] + "/", "/static/page.css"):
@@ -38,12 +40,19 @@ def test_only_the_full_url_gives_access(web_project: WebProject) -> None:
     for host in ("example.com", "127.0.0.1.example.com", "10.0.0.1:80", ""):
         assert web_project.get(Host=host).status == 400
     assert web_project.get(Host="localhost:7777").status == 200  # through `ssh -L`
+    for path in (*PAGES, "static/page.js", "nowhere"):
+        headers = web_project.get(path).headers
+        assert "default-src 'none'" in headers["content-security-policy"]
+        assert "unsafe" not in headers["content-security-policy"]
+        assert headers["cache-control"] == "no-store"
 
 
-def test_cross_origin_forms_are_rejected(web_project: WebProject) -> None:
+def test_cross_origin_forms_are_rejected_and_a_resubmitted_form_runs_once(
+    web_project: WebProject,
+) -> None:
     web_project.start_web_ui()
     host = urlsplit(web_project.url).netloc
-    fields = {"title": "from elsewhere", "key": "k1"}
+    fields = {"title": "from elsewhere", "key": web_project.find_form_key("tasks")}
     for headers in (
         {"Origin": "null"},
         {"Origin": "http://127.0.0.1:1"},
@@ -53,20 +62,11 @@ def test_cross_origin_forms_are_rejected(web_project: WebProject) -> None:
     ):
         assert web_project.post("task add", fields, **headers).status == 403
     assert web_project.json("task", "list")["tasks"] == []
-    assert web_project.post("task add", fields).status == 303
+    assert {web_project.post("task add", fields).status for _ in range(3)} == {303}
     web_project.wait_for_action(fields["key"])
     assert [item["title"] for item in web_project.json("task", "list")["tasks"]] == [
         "from elsewhere"
     ]
-
-
-def test_every_response_has_security_headers(web_project: WebProject) -> None:
-    web_project.start_web_ui()
-    for path in (*PAGES, "static/page.js", "nowhere"):
-        headers = web_project.get(path).headers
-        assert "default-src 'none'" in headers["content-security-policy"]
-        assert "unsafe" not in headers["content-security-policy"]
-        assert headers["cache-control"] == "no-store"
 
 
 def test_decisions_require_the_passphrase(web_project: WebProject) -> None:
@@ -145,14 +145,6 @@ def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Pa
     assert (register["value"], register["conflict"]) == ("12", False)
 
 
-def test_resubmitted_form_runs_once(web_project: WebProject) -> None:
-    web_project.start_web_ui()
-    fields = {"title": "once", "key": web_project.find_form_key("tasks")}
-    assert {web_project.post("task add", fields).status for _ in range(3)} == {303}
-    web_project.wait_for_action(fields["key"])
-    assert len(web_project.json("task", "list")["tasks"]) == 1
-
-
 def test_unseen_value_stays_in_conflict(web_project: WebProject, page: Page) -> None:
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
     page.goto(web_project.start_web_ui())
@@ -186,7 +178,9 @@ def test_untrusted_text_is_escaped(web_project: WebProject, page: Page) -> None:
 
 
 @pytest.mark.timeout(900)  # it takes minutes on a loaded machine
-def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:
+def test_pages_are_accessible_and_their_forms_are_disabled_after_the_server_stops(
+    web_project: WebProject, page: Page
+) -> None:
     task = run_fixing_race(web_project)
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
     web_project.start_web_ui()
@@ -195,7 +189,15 @@ def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:
         page.goto(web_project.url + path)
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
-            violations = Axe().run(page).response["violations"]
+            # Only the rules about colors can depend on the scheme.
+            options = (
+                {"runOnly": ["color-contrast", "link-in-text-block"]} if scheme == "dark" else {}
+            )
+            violations = (
+                Axe()
+                .run(page, options={"resultTypes": ["violations"], **options})
+                .response["violations"]
+            )
             serious = [item for item in violations if item["impact"] in {"serious", "critical"}]
             assert [(item["id"], item["nodes"][0]["html"]) for item in serious] == [], (
                 path,
@@ -204,10 +206,7 @@ def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:
         page.set_viewport_size({"width": 390, "height": 800})  # nothing overflows on a phone
         assert page.evaluate("document.documentElement.scrollWidth") <= 390, path
 
-
-def test_forms_are_disabled_after_server_stops(web_project: WebProject, page: Page) -> None:
-    run_fixing_race(web_project)
-    page.goto(web_project.start_web_ui())
+    page.goto(web_project.url)
     expect(page.locator("#live")).to_have_text("live")
     assert web_project.stop_web_ui() == 0
     expect(page.locator("#live")).to_contain_text("server stopped")

@@ -67,7 +67,7 @@ def get_candidate_ids(project: WebProject, task: str) -> dict[str, str]:
     }
 
 
-def test_candidates_are_compared(web_project: WebProject, task: str) -> None:
+def test_candidates_are_compared_with_and_without_names(web_project: WebProject, task: str) -> None:
     web_project.start_web_ui()
     html = web_project.get(f"task/{task}").text
     assert [item for item in SHOWN if item not in html] == []
@@ -85,22 +85,7 @@ def test_candidates_are_compared(web_project: WebProject, task: str) -> None:
     assert "\u202e" not in html
     assert "&lt;script&gt;alert(1)&lt;/script&gt;\\u202e" in html
 
-
-def test_denied_hosts_are_shown(web_project: WebProject) -> None:
-    request = (
-        "import contextlib, urllib.request\n"
-        "with contextlib.suppress(OSError): urllib.request.urlopen('http://denied.test/')\n"
-        f"open('calc.py', 'w').write({FIX!r})\n"
-    )
-    agent = web_project.write_agent("asker", request)
-    ran = web_project.race("--agent", agent, "--test", "true", "--network", "defaults")
-    web_project.start_web_ui()
-    html = web_project.get(f"task/{ran.result['task']}").text
-    assert "asker: the network allow-list denied denied.test" in html
-
-
-def test_blind_mode_hides_names_until_the_decision(web_project: WebProject, task: str) -> None:
-    web_project.start_web_ui()
+    # Blind mode hides names until the decision.
     path = f"task/{task}?names=no"
     html = web_project.get(path).text
     assert [item for item in HIDDEN if item in html] == []
@@ -116,6 +101,19 @@ def test_blind_mode_hides_names_until_the_decision(web_project: WebProject, task
     back = re.search(r'name="back" value="([^"]+)"', html)
     assert back is not None
     assert "names" not in back[1], "the decision shows them again"
+
+
+def test_denied_hosts_are_shown(web_project: WebProject) -> None:
+    request = (
+        "import contextlib, urllib.request\n"
+        "with contextlib.suppress(OSError): urllib.request.urlopen('http://denied.test/')\n"
+        f"open('calc.py', 'w').write({FIX!r})\n"
+    )
+    agent = web_project.write_agent("asker", request)
+    ran = web_project.race("--agent", agent, "--test", "true", "--network", "defaults")
+    web_project.start_web_ui()
+    html = web_project.get(f"task/{ran.result['task']}").text
+    assert "asker: the network allow-list denied denied.test" in html
 
 
 def test_operator_approves_the_selected_candidate(
@@ -136,10 +134,13 @@ def test_operator_approves_the_selected_candidate(
     assert (chosen["status"], chosen["winner"]["id"]) == ("decided", wrong)
 
 
-def test_review_comment_refers_to_the_clicked_line(
+def test_page_fits_small_screens_and_a_comment_refers_to_the_clicked_line(
     web_project: WebProject, task: str, page: Page
 ) -> None:
     page.goto(f"{web_project.start_web_ui()}task/{task}")
+    for width in (390, 1000, 1440):
+        page.set_viewport_size({"width": width, "height": 800})
+        assert page.locator("html").evaluate("page => page.scrollWidth") <= width
     page.locator(".code .l a").first.click()
     expect(page.locator("#remark p").first).to_have_text("zebulon, calc.py:2")
     expect(page.locator("#remark textarea")).to_be_visible()
@@ -188,13 +189,6 @@ def test_task_without_candidates_shows_failed_attempts(web_project: WebProject) 
     assert "make the test pass" in html
     assert "<b>ant</b> crashed" in html
     assert "removed" in web_project.submit_form("task remove", task=task)
-
-
-def test_page_fits_small_screens(web_project: WebProject, task: str, page: Page) -> None:
-    page.goto(f"{web_project.start_web_ui()}task/{task}")
-    for width in (1440, 1000, 390):
-        page.set_viewport_size({"width": width, "height": 800})
-        assert page.locator("html").evaluate("page => page.scrollWidth") <= width
 
 
 def test_selected_candidate_is_applied_and_undone(

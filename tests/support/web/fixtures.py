@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import http.client
 import os
 import re
@@ -14,7 +15,13 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import pytest
 from playwright.sync_api import Browser, Dialog, Page, Request, expect, sync_playwright
-from tests.support.race.workspace import WAIT_TIMEOUT_S, RunningCommand, Workspace, wait_until
+from tests.support.race.workspace import (
+    WAIT_TIMEOUT_S,
+    CommandOutcome,
+    InProcessWorkspace,
+    RunningCommand,
+    wait_until,
+)
 
 from waggle.log.entry import Agent
 from waggle.space import Draft
@@ -35,20 +42,37 @@ class HttpResponse:
         self.text = text
 
 
-class WebProject(Workspace):
+class WebProject(InProcessWorkspace):
     """A project with a web UI and an operator key that has a passphrase."""
 
     url = ""
     server: RunningCommand
 
-    def __init__(self, directory: Path) -> None:
-        super().__init__(directory)
+    def __init__(
+        self, directory: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+    ) -> None:
+        super().__init__(directory, monkeypatch, capfd)
         self.env["WAGGLE_OPERATOR_KEY"] = str(directory / "operator.key")
         self.json("init")
         key = self.env["WAGGLE_OPERATOR_KEY"]
-        subprocess.run(
-            ["ssh-keygen", "-q", "-p", "-P", "", "-N", PASSPHRASE, "-f", key], check=True
+        subprocess.run(  # with one round of key derivation, which is slow on purpose
+            ["ssh-keygen", "-q", "-p", "-a", "1", "-P", "", "-N", PASSPHRASE, "-f", key], check=True
         )
+
+    def waggle(
+        self,
+        *args: str,
+        cwd: Path | None = None,
+        env: Mapping[str, str] | None = None,
+        stdin: str = "",
+    ) -> CommandOutcome:
+        """Run `waggle` in-process, although Playwright's paused event loop counts as running."""
+        paused_loop = asyncio._get_running_loop()  # noqa: SLF001 - as Playwright does
+        asyncio._set_running_loop(None)  # noqa: SLF001
+        try:
+            return super().waggle(*args, cwd=cwd, env=env, stdin=stdin)
+        finally:
+            asyncio._set_running_loop(paused_loop)  # noqa: SLF001
 
     def start_web_ui(self) -> str:
         """Start the web UI and return its URL."""
@@ -139,8 +163,10 @@ def expect_action_result(page: Page, text: str) -> None:
 
 
 @pytest.fixture
-def web_project(tmp_path: Path) -> Iterator[WebProject]:
-    created = WebProject(tmp_path)
+def web_project(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> Iterator[WebProject]:
+    created = WebProject(tmp_path, monkeypatch, capfd)
     yield created
     created.close()
 
