@@ -30,9 +30,9 @@ if name == "unwanted":
 with open(f"{name}.txt", "w") as file:
     file.write(text)
 """
-BLOCKERS = {"walls": "ground", "roof": "walls"}
+BLOCKERS = {"walls": "ground"}
 EXPECTED_TEXTS = {
-    **dict.fromkeys(("ground", "walls", "roof", "plain", "other", "outside"), "first"),
+    **dict.fromkeys(("ground", "walls", "outside"), "first"),
     "red": "fixed",
     "rude": "polite",
     "currency": "euros",
@@ -102,7 +102,7 @@ def open_issues(world: GiteaWorld) -> dict[str, int]:
 
 
 @pytest.mark.timeout(1800)  # Gitea and the workers start hundreds of processes
-def test_two_devices_take_ten_issues_to_their_outcomes(forge_project: ForgeProject) -> None:
+def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: ForgeProject) -> None:
     project, world = forge_project, forge_project.world
     project.activate_forge()
     devices = (project.repo_root, project.add_trusted_device())

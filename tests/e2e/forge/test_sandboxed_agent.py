@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 from tests.support.forge.project import ForgeProject
+from tests.support.race.workspace import Workspace
 
 from waggle.forge.tokens import TOKEN_VARIABLE
 
@@ -54,8 +55,8 @@ def test_agent_is_refused_the_forge_commands_and_the_token(forge_project: ForgeP
     constants = (list(map(str, files)), (*FORGE_COMMANDS, "doctor --quick", "status"), str(report))
     agent = project.write_agent("agent", f"FILES, COMMANDS, REPORT = {constants!r}\n{AGENT}")
 
-    ran = project.waggle(
-        "work", "--agent", agent, "--env", TOKEN_VARIABLE, "--env", "COPY_OF_TOKEN"
+    ran = Workspace.waggle(  # in a process of its own, whose environment has the token
+        project, "work", "--agent", agent, "--env", TOKEN_VARIABLE, "--env", "COPY_OF_TOKEN"
     )
 
     assert ran.status == 0, ran

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from tests.support.forge.gitea import GiteaWorld
-from tests.support.race.workspace import Workspace
+from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.forge.tokens import HOST_VARIABLE, TOKEN_VARIABLE
 from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
@@ -40,15 +40,22 @@ class RunningWorker:
         return self.read_output()
 
 
-class ForgeProject(Workspace):
+class ForgeProject(InProcessWorkspace):
     """A clone of `world` that has a test command. Its user has the bot's token."""
 
-    def __init__(self, directory: Path, world: GiteaWorld) -> None:
-        super().__init__(directory)
+    def __init__(
+        self,
+        directory: Path,
+        world: GiteaWorld,
+        monkeypatch: pytest.MonkeyPatch,
+        capfd: pytest.CaptureFixture[str],
+    ) -> None:
+        super().__init__(directory, monkeypatch, capfd)
         self.world = world
         self._workers: list[RunningWorker] = []
         for name in (*TOKEN_VARIABLES, HOST_VARIABLE):
             self.env.pop(name, None)
+            monkeypatch.delenv(name, raising=False)
         self.env[TOKEN_VARIABLE] = world.get_token()
         self.git("remote", "add", "origin", world.clone_url)
         world.push_commit("main", "check.py", "import os\nassert not os.path.exists('broken')\n")
@@ -133,7 +140,12 @@ class ForgeProject(Workspace):
 
 
 @pytest.fixture
-def forge_project(tmp_path: Path, gitea_world: GiteaWorld) -> Iterator[ForgeProject]:
-    project = ForgeProject(tmp_path, gitea_world)
+def forge_project(
+    tmp_path: Path,
+    gitea_world: GiteaWorld,
+    monkeypatch: pytest.MonkeyPatch,
+    capfd: pytest.CaptureFixture[str],
+) -> Iterator[ForgeProject]:
+    project = ForgeProject(tmp_path, gitea_world, monkeypatch, capfd)
     yield project
     project.close()
