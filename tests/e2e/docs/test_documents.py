@@ -68,6 +68,7 @@ class ShellSession:
             "PATH": f"{bin_dir}{os.pathsep}{os.environ['PATH']}",
             "USER": "you",
             "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",  # a reader has none of this project's plugins
             "PS1": "",
         }
 
