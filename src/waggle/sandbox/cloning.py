@@ -8,19 +8,18 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import errno
+import functools
 import os
+import shutil
 import stat
 import sys
 from collections.abc import Callable, Iterator
 
 from waggle.errors import WaggleError
-from waggle.sandbox.file_trees import StatsByPath, list_tree
+from waggle.sandbox.file_trees import UNAVAILABLE, StatsByPath, list_tree
 
 _CLONE_NOFOLLOW = 1
 _FICLONE = 0x40049409
-_CHUNK_BYTES = 1024 * 1024
-_OUT_OF_SPACE = (errno.ENOSPC, errno.EDQUOT)
 
 
 def copy_path(source: str, target: str, listing: StatsByPath | None = None) -> None:
@@ -50,10 +49,10 @@ def translate_copy_errors(source: str, target: str) -> Iterator[None]:
 
 def copy_entries(source: str, target: str, listing: StatsByPath) -> None:
     """Copy the entries in `listing`, of which only directories may exist below `target`."""
-    copier, directories = FileCopier(), []
+    directories = []
     for entry, status in listing.items():
         if stat.S_ISREG(status.st_mode):
-            copier.copy_file(source + entry, target + entry)
+            _copy_file(source + entry, target + entry)
         elif stat.S_ISDIR(status.st_mode):
             with contextlib.suppress(FileExistsError):  # its contents are still to be copied
                 os.mkdir(target + entry, 0o700)
@@ -65,55 +64,37 @@ def copy_entries(source: str, target: str, listing: StatsByPath) -> None:
         _copy_metadata(path, status)
 
 
-class FileCopier:
-    """Copies regular files, and stops asking for clones from a device that has refused one."""
+def _copy_file(source: str, target: str) -> None:
+    """Copy `source` to the new file `target`, unless it is gone or cannot be read."""
+    try:
+        source_fd = os.open(source, os.O_RDONLY | os.O_NONBLOCK)  # it may have become a pipe
+    except UNAVAILABLE:  # see file_trees.py
+        return
+    create_private = functools.partial(os.open, mode=0o600)
+    with open(source_fd, "rb", 0) as reader, open(target, "xb", opener=create_private) as writer:
+        status = os.fstat(source_fd)
+        if not _try_clone_file(source_fd, writer.fileno()):
+            shutil.copyfileobj(reader, writer)
+            writer.flush()
+        _copy_metadata(writer.fileno(), status)
 
-    def __init__(self) -> None:
-        self._devices_without_clones: set[int] = set()
 
-    def copy_file(self, source: str, target: str) -> None:
-        """Copy `source` to the new file `target`, unless it is gone or cannot be read."""
-        try:
-            reader = os.open(source, os.O_RDONLY | os.O_NONBLOCK)  # it may have become a pipe
-        except (FileNotFoundError, PermissionError):  # see file_trees.py
-            return
-        try:
-            status = os.fstat(reader)
-            writer = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-            try:
-                if not self._try_clone(reader, writer, status.st_dev):
-                    _copy_content(reader, writer)
-                _copy_metadata(writer, status)
-            finally:
-                os.close(writer)
-        finally:
-            os.close(reader)
+def _try_clone_file(reader: int, writer: int) -> bool:
+    if sys.platform != "linux":
+        return False
+    import fcntl  # Windows has none, and must still be able to import this module
 
-    def _try_clone(self, reader: int, writer: int, device: int) -> bool:
-        if sys.platform != "linux" or device in self._devices_without_clones:
-            return False
-        import fcntl  # Windows has none, and must still be able to import this module
-
-        try:
-            fcntl.ioctl(writer, _FICLONE, reader)
-        except OSError as error:
-            if error.errno in _OUT_OF_SPACE:
-                raise
-            self._devices_without_clones.add(device)
-            return False
-        return True
+    try:
+        fcntl.ioctl(writer, _FICLONE, reader)
+    except OSError:  # copying the content either succeeds or names the error
+        return False
+    return True
 
 
 def _copy_metadata(target: str | int, status: os.stat_result) -> None:
     """Give `target` the mode and timestamps in `status`."""
     os.chmod(target, stat.S_IMODE(status.st_mode) & ~(stat.S_ISUID | stat.S_ISGID))
     os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
-
-
-def _copy_content(reader: int, writer: int) -> None:
-    while chunk := os.read(reader, _CHUNK_BYTES):
-        while chunk:
-            chunk = chunk[os.write(writer, chunk) :]
 
 
 def _copy_symlink(source: str, target: str) -> None:

@@ -43,7 +43,7 @@ def list_tree(root: str) -> StatsByPath:
             listing[""] = os.lstat(root)
         directories = [""] if listing and stat.S_ISDIR(listing[""].st_mode) else []
         for directory in directories:
-            for name in _list_directory(root + directory):
+            for name in list_available_names(root + directory):
                 entry = f"{directory}/{name}"
                 try:
                     status = listing[entry] = os.lstat(root + entry)
@@ -54,7 +54,8 @@ def list_tree(root: str) -> StatsByPath:
     return listing
 
 
-def _list_directory(path: str) -> list[str]:
+def list_available_names(path: str) -> list[str]:
+    """Return the names in a directory, or none if it is gone or cannot be read."""
     try:
         return os.listdir(path)
     except UNAVAILABLE:

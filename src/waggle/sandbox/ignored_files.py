@@ -8,7 +8,6 @@ project's tests generate on the base: `write_test_artifact_patterns` records tho
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import os
 import re
@@ -18,8 +17,9 @@ import msgspec
 
 from waggle.git.locate import Repository
 from waggle.sandbox import mounts
+from waggle.sandbox.file_trees import list_available_names
 from waggle.sandbox.symlinks import is_package_environment
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import iter_parent_dirs, read_cache_file, write_private_file
 from waggle.worktree import capture
 from waggle.worktree.run_dirs import TreeGit, Worktree
 
@@ -80,14 +80,8 @@ def _iter_file_patterns(path: str) -> Iterator[_FilePattern]:
     directory, name = os.path.split(path)
     suffix = re.sub(r"\d+", "0", (os.path.splitext(name)[1] if directory else "") or name)
     yield directory, suffix
-    for parent in _iter_parent_dirs(directory):
+    for parent in iter_parent_dirs(directory):
         yield parent, suffix
-
-
-def _iter_parent_dirs(path: str) -> Iterator[str]:
-    """Yield the parent directories of `path`, except the root."""
-    while path := os.path.dirname(path):
-        yield path
 
 
 def _iter_changed_ignored_files(repository: Repository, tree: Worktree) -> Iterator[str]:
@@ -98,7 +92,7 @@ def _iter_changed_ignored_files(repository: Repository, tree: Worktree) -> Itera
         lambda directory: is_generated_dir(os.path.join(tree.tree, directory))
     )
     rows = {os.fsdecode(row).rstrip("/") for row in git.run(*args).split(b"\0") if row}
-    ignored_paths = [row for row in rows if not any(map(is_generated, _iter_parent_dirs(row)))]
+    ignored_paths = [row for row in rows if not any(map(is_generated, iter_parent_dirs(row)))]
     mounted = set((mounts.read_provisions(tree) or mounts.Provisions()).mounts) - set(
         capture.list_submodules(git)
     )
@@ -118,7 +112,7 @@ def _walk_changed_files(root: str, path: str, user_root: str, since_ns: int) -> 
     run_path, user_path = os.path.join(root, path), os.path.join(user_root, path)
     if os.path.isdir(run_path) and not os.path.islink(run_path):
         if not (is_generated_dir(run_path) or is_generated_dir(user_path)):
-            for name in _list_dir_if_readable(run_path):
+            for name in list_available_names(run_path):
                 yield from _walk_changed_files(root, os.path.join(path, name), user_root, since_ns)
     elif _was_written_since(run_path, since_ns) and not capture.are_files_equal(
         run_path, user_path
@@ -132,12 +126,6 @@ def _was_written_since(path: str, since_ns: int) -> bool:
     return (
         is_file and not path.endswith(ARTIFACT_SUFFIXES) and os.lstat(path).st_ctime_ns > since_ns
     )
-
-
-def _list_dir_if_readable(directory: str) -> list[str]:
-    with contextlib.suppress(PermissionError):  # what cannot be read does not count as work
-        return os.listdir(directory)
-    return []
 
 
 def is_generated_dir(directory: str) -> bool:

@@ -9,7 +9,6 @@ import os
 import stat
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
@@ -172,29 +171,23 @@ class RunCopier:
         }
         with self._listing_lock:
             listing = list_tree(source)
-        for entry in self._copy_and_scan(tree, source, target, listing, path_map):
+        self._copy_path(tree, source, target, listing)
+        for entry in self._scanner.find_mentions(source, listing, path_map):
             relocation.rewrite_file(target + entry, path_map)
         for entry, status in listing.items():
             if stat.S_ISLNK(status.st_mode):
                 relocation.redirect_symlink(source + entry, target + entry, path_map)
 
-    def _copy_and_scan(
-        self, tree: Worktree, source: str, target: str, listing: StatsByPath, path_map: PathMap
-    ) -> list[str]:
-        """Copy `source`, and return its entries that mention a path in `path_map`."""
+    def _copy_path(self, tree: Worktree, source: str, target: str, listing: StatsByPath) -> None:
         _announce_copy(tree, target)
         if len(listing) < LARGE_COPY_ENTRIES_MIN:
             copy_path(source, target, listing)
-            return self._scanner.find_mentions(source, listing, path_map)
-        with ThreadPoolExecutor(1) as pool:
-            scan = pool.submit(self._scanner.find_mentions, source, listing, path_map)
-            if os.path.exists(os.path.join(tree.run_dir, "plain")):  # a test run
-                self.spares.copy_path(source, target, listing)
-            else:
-                self._large_runs.add(tree.run_dir)
-                with self._large_copy_lock:
-                    copy_path(source, target, listing)
-            return scan.result()
+        elif os.path.exists(os.path.join(tree.run_dir, "plain")):  # a test run
+            self.spares.copy_path(source, target, listing)
+        else:
+            self._large_runs.add(tree.run_dir)
+            with self._large_copy_lock:
+                copy_path(source, target, listing)
 
     def _build_source_map(
         self, tree: Worktree, prepared: Worktree | None, source: str, target: str

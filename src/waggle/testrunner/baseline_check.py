@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import glob
 import os
-from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 
 import msgspec
@@ -43,7 +42,6 @@ async def check_baseline(
     *,
     excuses_failures: bool,
     is_branch_only: bool = False,
-    on_command_start: Callable[[str], None] = lambda _command: None,
 ) -> CheckedBaseline:
     """Test `commit`, and raise `environment` if no candidate could be judged on this machine.
 
@@ -53,7 +51,7 @@ async def check_baseline(
     """
     environments = suite_runner.environments
     await suite_runner.require_working_services(commit)
-    tested = await suite_runner.run_baseline(commit, on_command_start)
+    tested = await suite_runner.run_baseline(commit)
     warnings = []
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:

@@ -30,7 +30,7 @@ from waggle.testrunner.build_cache import BuildCache
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.setup_plans import SetupPlan, SetupPlanner
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.files import list_dir_if_present, read_cache_file, write_cache_file
 from waggle.utils.process import read_last_lines
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -236,7 +236,7 @@ class EnvironmentCache:
         commits = tuple(keep)
         keys = await asyncio.to_thread(lambda: {self.compute_key(commit) for commit in commits})
         unused = []
-        for name in sorted(_list_directory(self._directory)):
+        for name in sorted(list_dir_if_present(self._directory)):
             match = _ENTRY_NAME.fullmatch(name)
             shared_state = self._shared_states.get(match[1]) if match else None
             if match is None or (shared_state is not None and shared_state.lock.locked()):
@@ -348,10 +348,6 @@ class EnvironmentCache:
         record = _FinishedSetup(directory=directory, commit=tree.base, sandbox=self._sandbox)
         write_cache_file(self._get_record_path(plan.key), msgspec.json.encode(record))
         return tree
-
-
-def _list_directory(path: str) -> list[str]:
-    return os.listdir(path) if os.path.isdir(path) else []
 
 
 def _remove_environment(directory: str) -> None:

@@ -167,3 +167,14 @@ def _sync_path(path: str, sync: Callable[[int], None]) -> None:
         sync(fd)
     finally:
         os.close(fd)
+
+
+def list_dir_if_present(path: str) -> list[str]:
+    """Return the names in the directory `path`, or none if there is no such directory."""
+    return os.listdir(path) if os.path.isdir(path) else []
+
+
+def iter_parent_dirs(path: str) -> Iterator[str]:
+    """Yield the parent directories of the relative `path`, nearest first."""
+    while path := os.path.dirname(path):
+        yield path

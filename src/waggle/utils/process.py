@@ -16,7 +16,7 @@ import re
 import signal
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from hashlib import blake2b
+from hashlib import blake2b, file_digest
 from types import FrameType
 from typing import IO, TYPE_CHECKING, NamedTuple, Self
 
@@ -339,11 +339,8 @@ def _start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
 
 
 def hash_file(log_path: str) -> str:
-    hasher = blake2b(digest_size=32)
     with open(log_path, "rb") as file:
-        while chunk := file.read(1 << 20):
-            hasher.update(chunk)
-    return hasher.hexdigest()
+        return file_digest(file, lambda: blake2b(digest_size=32)).hexdigest()
 
 
 def read_last_lines(log_path: str, lines: int = TAIL_LINES) -> str:

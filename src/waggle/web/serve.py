@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import socket
-import sys
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
@@ -12,6 +11,7 @@ from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import operation, opt
 from waggle.errors import WaggleError
+from waggle.sandbox.landlock import hide_own_process
 from waggle.store import operator_key, web_url
 from waggle.utils.model import Model
 
@@ -67,7 +67,7 @@ def web(
     listener = _open_listener(port)
     secret = context.runtime.entropy(16).hex()
     url = f"http://127.0.0.1:{listener.getsockname()[1]}/{secret}/"
-    _protect_process_memory()
+    hide_own_process()  # it may hold a passphrase
     _run_server(context, listener, secret, url, on_start)
     return WebUiStopped(link=url)
 
@@ -93,15 +93,6 @@ def _open_listener(port: int) -> socket.socket:
         ) from error
     listener.listen()  # early connections wait until the server is ready
     return listener
-
-
-def _protect_process_memory() -> None:
-    """Prevent the user's other processes from reading a passphrase from this one's memory."""
-    if sys.platform == "linux":
-        import ctypes
-
-        pr_set_dumpable = 4
-        ctypes.CDLL(None).prctl(pr_set_dumpable, 0, 0, 0, 0)
 
 
 def _run_server(

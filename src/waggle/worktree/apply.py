@@ -17,6 +17,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git, GitFailedError
+from waggle.utils.files import iter_parent_dirs
 from waggle.utils.spelling import detect_fold
 from waggle.utils.text import shorten_id
 from waggle.worktree import commits, lfs
@@ -31,7 +32,6 @@ from waggle.worktree.undo_log import (
     create_record_dir,
     find_undo_command,
     format_paths,
-    iter_parent_dirs,
     lock_undo_log,
     merge_three_way,
     parse_nul_separated_paths,

@@ -21,7 +21,7 @@ from msgspec import Struct, field
 from waggle.errors import WaggleError
 from waggle.git.locate import STORE_DIR, Repository
 from waggle.git.subprocess_git import Git
-from waggle.utils.files import write_private_file
+from waggle.utils.files import iter_parent_dirs, write_private_file
 from waggle.utils.parsing import decode_json
 from waggle.utils.spelling import StoredNames
 from waggle.utils.sqlite import hold_lock
@@ -148,12 +148,6 @@ def apply_and_record(
     record_dir = partial_dir.removesuffix(_PARTIAL_SUFFIX)
     os.rename(partial_dir, record_dir)
     return record_dir
-
-
-def iter_parent_dirs(path: str) -> Iterator[str]:
-    """Yield the parent directories of `path`, nearest first."""
-    while path := os.path.dirname(path):
-        yield path
 
 
 def _write_record(record_dir: str, record: AppliedRecord) -> None:

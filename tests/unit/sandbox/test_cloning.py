@@ -85,10 +85,10 @@ def test_full_disk_and_read_error_are_reported(
 
     with monkeypatch.context() as patch:
         patch.setattr(cloning, "_load_clonefile", lambda: None)
-        patch.setattr("waggle.sandbox.cloning.FileCopier._try_clone", fail)
+        patch.setattr("waggle.sandbox.cloning._try_clone_file", fail)
         with pytest.raises(WaggleError, match=r"cannot copy .*No space left"):
             cloning.copy_path(str(source), str(tmp_path / "target"))
-        patch.setattr(file_trees, "_list_directory", fail)
+        patch.setattr(file_trees, "list_available_names", fail)
         with pytest.raises(WaggleError, match="cannot read"):
             list_tree(str(source))
 

@@ -41,6 +41,7 @@ from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.files import list_dir_if_present
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
@@ -387,10 +388,6 @@ def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:
         path = os.path.join(directory, task[:TASK_DIR_CHARS])
         if not any(
             uncaptured_files.read_uncaptured_work(os.path.join(path, name))
-            for name in _list_dir(path)
+            for name in list_dir_if_present(path)
         ):
             run_dirs.remove_run_dir(path)
-
-
-def _list_dir(directory: str) -> list[str]:
-    return os.listdir(directory) if os.path.isdir(directory) else []
