@@ -11,6 +11,7 @@ Files that waggle did not render, which it leaves unchanged:
 formats       one reader for each format
 history       what earlier imports said about each task
 matching      pairs items with the tasks of earlier imports
+work_units    joins test-first steps with their implementations, and finds epics
 ordering      resolves dependencies
 list_plan     decides what to add, edit and remove
 list_import   writes those changes

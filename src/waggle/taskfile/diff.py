@@ -16,7 +16,9 @@ from graphlib import CycleError, TopologicalSorter
 from msgspec import Struct, structs
 
 from waggle.taskfile.document import ParsedDocument, TaskEntry
+from waggle.taskfile.header import MARK
 from waggle.taskfile.line import (
+    DONE_MARK,
     LineError,
     QueueLine,
     format_legacy_line,
@@ -28,8 +30,10 @@ from waggle.taskfile.markdown import Item, normalize_markdown
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
 
 _UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
-_LOOKS_DONE = re.compile(r"~~.+~~|DONE\b.+|.+\s[\u2705\u2714\u2713]\ufe0f?")
-"""Titles that are struck out or marked as done without a checkbox."""
+ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
+"""What the header promises if the file had no plain bullets left when it was rendered."""
+CHECKBOX_HINT = "a new `- [ ]` line adds a task"
+"""What it promises instead if the file keeps plain bullets as notes."""
 LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 
@@ -92,19 +96,26 @@ def diff_against_snapshot(snapshot: QueueSnapshot, document: ParsedDocument) -> 
 def _find_notes(document: ParsedDocument) -> list[TaskEntry]:
     """Return the bullets in the user's own text that are not meant as tasks.
 
-    waggle ticks off finished tasks even in a list without checkboxes, so ticked boxes alone do not
-    turn the other bullets of their list into notes.
+    The header says whether plain bullets are notes. Under an earlier version's header, they are if
+    the tasks have checkboxes, other than those with which waggle ticked off tasks of their list.
     """
     own = [entry for entry in document.entries if not (entry.is_managed or entry.item.depth)]
     tagged = [entry for entry in own if entry.has_tags and entry.number <= document.managed_start]
+    hint = " ".join(block.text for block in document.blocks if block.text.startswith(MARK))
     uses_checkboxes = bool(tagged) and all(has_checkbox(entry.item.text) for entry in tagged)
     has_open_box = any(entry.content.startswith("[ ]") for entry in tagged)
     task_lists = set() if has_open_box else {entry.block_start for entry in tagged}
     return [
         entry
         for entry in own
-        if (entry.section == "notes" and not entry.has_tags)
-        or (uses_checkboxes and entry.is_plain and entry.block_start not in task_lists)
+        if entry.is_under_notes
+        or (entry.is_plain and CHECKBOX_HINT in hint)
+        or (
+            entry.is_plain
+            and ANY_BULLET_HINT not in hint
+            and uses_checkboxes
+            and entry.block_start not in task_lists
+        )
     ]
 
 
@@ -290,7 +301,7 @@ def looks_done(line: QueueLine, source_text: str) -> bool:
     return (
         line.state == "open"
         and not has_checkbox(source_text)
-        and _LOOKS_DONE.fullmatch(line.title) is not None
+        and DONE_MARK.fullmatch(line.title) is not None
     )
 
 

@@ -66,6 +66,12 @@ class TaskEntry(Struct, frozen=True, kw_only=True):
         return not (self.is_unmarked or has_checkbox(self.item.text) or self.has_tags)
 
     @property
+    def is_under_notes(self) -> bool:
+        """Whether its heading marks it as a note."""
+        is_context = self.section == "context" and self.is_plain
+        return is_context or (self.section == "notes" and not self.has_tags)
+
+    @property
     def section_state(self) -> State:
         """The state that its headings imply."""
         return self.section if self.section in ("done", "dropped") else "open"

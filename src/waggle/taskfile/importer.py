@@ -135,6 +135,7 @@ def _import_foreign_file(
         origin=origin,
         statuses=options.statuses,
         with_optional=options.with_optional,
+        keeps_items=options.rewrite,
     )
     if options.rewrite:
         _check_renumbering_is_safe(source, plan)

@@ -30,6 +30,13 @@ _STATE_KEYWORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE
 _CHECKBOX_STATES: dict[str, State] = {
     "": "open", " ": "open", "/": "open", "x": "done", "✓": "done", "✔": "done", "-": "dropped",
 }  # fmt: skip
+DONE_MARK = re.compile(
+    r"~~.+~~|DONE\b.+|[\u2705\u2714\u2713\u2611].+|.+\s[\u2705\u2714\u2713\u2611]\ufe0f?"
+    r"|(?i:[(\[*]*(?:done|completed|finished)[)\]*:]+ .+"
+    r"|.+(?:[(\[]|\s[\u2013\u2014-]+ |\s@)\**(?:done|completed?|finished)\b"
+    r"(?:,? (?:on |in )?v?\d[\w./-]*)?[*!.)\]]*)"
+)
+"""Matches a title that is struck out, or marked as done without a checkbox."""
 _MARKUP = re.compile(
     r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)"  # code spans, in which a backslash is literal
     r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"

@@ -15,6 +15,7 @@ from waggle.state.task_entries import (
     LABELS_MAX,
     State,
 )
+from waggle.taskfile import work_units
 from waggle.taskfile.formats.model import (
     Omission,
     ParsedTaskList,
@@ -96,20 +97,23 @@ def plan_import(
     origin: str,
     statuses: Mapping[str, State],
     with_optional: bool = False,
+    keeps_items: bool = False,
 ) -> ListPlan:
     """Plan the import of `task_list`, whose earlier imports created `records`.
 
     `origin` names the file in prompts. `statuses` gives the meaning of the file's own statuses.
+    With `keeps_items`, no two items become one task.
     """
-    items = task_list.tasks
     outcome = ImportOutcome(
         format=task_list.format, skipped=[*task_list.skipped], notes=[*task_list.notes]
     )
-    _apply_statuses(items, statuses)
-    if dropped := _drop_orphaned_subtasks(items):
+    _apply_statuses(task_list.tasks, statuses)
+    if dropped := _drop_orphaned_subtasks(task_list.tasks):
         names = format_truncated_list(dropped, 10)
         outcome.notes.append(f"part of a task that is cancelled or on hold, so dropped: {names}")
-    _check_items(items)
+    _check_items(task_list.tasks)
+    outcome.notes += work_units.merge_test_first_steps(task_list, keeps_items=keeps_items)
+    items = task_list.tasks
     matches = match_items(task_list, records)
     excluded = {
         index
@@ -118,7 +122,13 @@ def plan_import(
     }
     reason = "it is optional; --optional imports it"
     outcome.skipped += [describe_item(items[index], reason) for index in sorted(excluded)]
-    ordering = order_tasks(items, excluded)
+    containers = work_units.find_containers(items) - matches.keys()
+    for index in sorted(containers):
+        items[index].problem = ""
+        reason = f"its type, {items[index].kind}, only groups other tasks"
+        outcome.skipped.append(describe_item(items[index], reason))
+    work_units.bypass_containers(items, containers)
+    ordering = order_tasks(items, excluded | containers)
     earlier = {r.item: r.task.id for r in records if task_list.is_export and r.task.visible}
     plan = ListPlan(
         outcome=outcome,

@@ -30,13 +30,13 @@ _SPACE_LOOKALIKES = {
 }
 """Characters that people type or paste as spaces, but that Markdown does not treat as such."""
 _INFORMAL_MARKERS = (
-    (re.compile(r"(?:- )?[\u2610\u25a1]\s*(?=\S)"), "- [ ] "),
-    (re.compile(r"(?:- )?[\u2611\u2612\u2705\u2714\u2713]\ufe0f?\s*(?=\S)"), "- [x] "),
+    (re.compile(r"([-*+] |\d{1,9}[.)] )?[\u2610\u25a1]\s*(?=\S)"), "[ ] "),
+    (re.compile(r"([-*+] |\d{1,9}[.)] )?[\u2611\u2612\u2705\u2714\u2713]\ufe0f?\s*(?=\S)"), "[x] "),
     (
         re.compile(
             r"(?:[\u2022\u25e6\u25aa\u2023\u00b7\u25cf\u25cb\u2219\u2013]\s+|-(?=[^\W\d_]{2}))(?=\S)"
         ),
-        "- ",
+        "",
     ),
 )
 """Checkboxes and bullets from note-taking and chat apps, at the very start of a line."""
@@ -146,7 +146,7 @@ def _normalize_marker(line: str) -> str:
     """Replace an informal checkbox or bullet at the start of `line` with Markdown's."""
     for pattern, replacement in _INFORMAL_MARKERS:
         if match := pattern.match(line):
-            return replacement + line[match.end() :]
+            return (match[1] if match.lastindex else "- ") + replacement + line[match.end() :]
     return line
 
 

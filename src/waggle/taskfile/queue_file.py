@@ -19,7 +19,7 @@ from waggle.state.duplicate_titles import (
 )
 from waggle.state.tasks import Task
 from waggle.taskfile import header
-from waggle.taskfile.diff import RefusedLine, diff_against_snapshot
+from waggle.taskfile.diff import ANY_BULLET_HINT, CHECKBOX_HINT, RefusedLine, diff_against_snapshot
 from waggle.taskfile.document import (
     END_MARKER,
     REFUSED_SECTION,
@@ -39,10 +39,10 @@ from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot,
 from waggle.utils.text import shorten_id
 
 HEADER_HINT = (
-    "edit this file, then run `waggle import FILE`: a new `- ` line adds a task, a changed line "
+    "edit this file, then run `waggle import FILE`: {}, a changed line "
     "edits it, and a deleted line removes it"
 )
-_BULLETS_MARKER = "a new `- ` line"
+_BULLETS_MARKER = "a new `- "
 """The part of the header that shows that task lines have bullets."""
 
 
@@ -145,11 +145,20 @@ def render_queue_and_save_snapshot(
         (replica, head.id) for replica, head in space.view.get_accepted_heads().items()
     )
     snapshot = structs.replace(snapshot, state=header.compute_digest("state", repr(admitted)))
-    return _finish_rendering(space, parts, snapshot)
+    has_notes = any(
+        entry.is_plain
+        and not (entry.is_under_notes or entry.number in task_by_line)
+        and (entry.number, entry.item.text) not in refused
+        for entry in entries
+    )
+    hint = HEADER_HINT.format(CHECKBOX_HINT if has_notes else ANY_BULLET_HINT)
+    return _finish_rendering(space, parts, snapshot, hint)
 
 
-def _finish_rendering(space: LocalSpace, parts: DocumentParts, snapshot: QueueSnapshot) -> str:
-    text = header.add_header("queue", parts.after, HEADER_HINT, parts.before, snapshot.state)
+def _finish_rendering(
+    space: LocalSpace, parts: DocumentParts, snapshot: QueueSnapshot, hint: str
+) -> str:
+    text = header.add_header("queue", parts.after, hint, parts.before, snapshot.state)
     rendered = header.parse_rendered_file(text)
     assert rendered is not None  # noqa: S101 - the header was just added
     save_snapshot(space.store_dir, space.name, rendered.digest, snapshot)

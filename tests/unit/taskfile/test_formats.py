@@ -155,7 +155,7 @@ SAMPLES = {
     "ralph.json": (json.dumps(RALPH, indent=1), ["US-1 done Model", "US-2 open View < US-1"]),
     "beads.jsonl": (
         "\n".join(map(json.dumps, BEADS)),
-        ["s-2 done Model", "s-3 open View < s-2", "s-1 open Café < s-3", "s-4 dropped Deleted"],
+        ["s-2 done Model", "s-3 open View < s-2", "s-4 dropped Deleted"],
     ),
     "github.json": (json.dumps(GITHUB), ["#2 done Model", "#3 open Café < #2", "#1 dropped Idea"]),
     "jira.csv": (
@@ -387,3 +387,112 @@ def test_table_dependencies_are_read_as_people_type_them(tmp_path: Path) -> None
 def test_skipped_story_is_dropped(tmp_path: Path) -> None:
     text = json.dumps([{"id": "US-1", "title": "a", "passes": False, "status": "skipped"}])
     assert list_rows(plan_file(tmp_path / "prd.json", text)) == ["US-1 dropped a"]
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "Write a failing test for tax", "Add the tax test first; it must fail", "RED: tax test",
+        "Test tax (expected to fail)", "Add tax tests, which won't pass until T002",
+        "TDD: test tax",
+        "Test tax\n  - This test MUST FAIL on unfixed code", "Test tax before implementing it",
+    ],
+)  # fmt: skip
+def test_test_first_step_joins_its_implementation(tmp_path: Path, step: str) -> None:
+    text = f"- [ ] T001 {step}\n- [ ] T002 Add tax\n- [ ] T003 Add a basket\n"
+    plan = plan_file(tmp_path / "tasks.md", text)
+    assert list_rows(plan) == ["T002 open Add tax", "T003 open Add a basket < T002"]
+    assert step.partition("\n")[0] in plan.steps[0].prompt
+    assert "T001 with T002" in plan.outcome.notes[0]
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "Fix the failing tests", "Test that a wrong password must fail with 401", "Test tax",
+        "Write a failing test, then implement tax", "Test the first login",
+    ],
+)  # fmt: skip
+def test_other_test_steps_stay_tasks(tmp_path: Path, step: str) -> None:
+    assert len(plan_file(tmp_path / "a.md", f"- [ ] T001 {step}\n- [ ] T002 b\n").steps) == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (
+            (
+                "## Setup\n- [ ] T001 a\n## Story\n### Checks\n> Ensure they FAIL before coding.\n"
+                "- [ ] T002 [P] Test b\n- [ ] T003 [P] Test c\n### Code\n- [ ] T004 [P] b\n"
+                "- [ ] T005 [P] c\n## Polish\n- [ ] T006 d\n"
+            ),
+            [
+                "T001 open a", "T004 open b < T001", "T005 open c < T001 T004",
+                "T006 open d < T004 T005",
+            ],
+        ),
+        (
+            "- [ ] 1. Write a test\n  - It must fail.\n- [ ] 2. F\n  - [ ] 2.1 a\n  - [ ] 2.2 b\n",
+            ["2.1 open a", "2.2 open b < 2.1", "2 open F < 2.1 2.2"],
+        ),
+        ("- Write a failing test\n- Make it pass\n", ["line 2 open Make it pass"]),
+        (
+            "- [x] T001 Add a failing test\n- [ ] T002 b\n",
+            ["T001 done Add a failing test", "T002 open b < T001"],
+        ),
+        (
+            (
+                "# Plan\n### Task 1: a (finished)\n- **Goal**: x\n- **Needs**: nothing\n"
+                "### Task 2: b\n- **Goal**: y\n- **Needs**: Task 1\n### Task 3: c\n"
+            ),
+            ["1 done a (finished)", "2 open b < 1", "3 open c"],
+        ),
+        (
+            (
+                "## Now\n### a\n- Status: \u2705\n- Owner: Ann\n### b\n"
+                "- Status: Not started\n- Owner: Bo\n## Done\n### c\n#### Details\n"
+                "- Owner: Bo\n- Size: M\n"
+            ),
+            ["line 2 done a", "line 5 open b", "line 9 done c"],
+        ),
+        (
+            "**1. a**\n- Ziel: x\n- Zeit: 1\n\n**2. b**\n- Ziel: y\n- Zeit: 2\n",
+            ["1 open a", "2 open b < 1"],
+        ),
+        (
+            (
+                "## Task 1: a\n**Files:**\n- Modify: a.py\n"
+                "- [x] **Step 1: Write the failing test**\n"
+                "## Task 2: b\n**Files:**\n- Modify: b.py\n"
+                "- [ ] **Step 1: Write the failing test**\n"
+            ),
+            ["1 done a", "2 open b < 1"],
+        ),
+        ("- a\n  - Status: done\n- b\n  - Status: open\n", ["line 1 done a", "line 3 open b"]),
+        ("## A\n- fix: a\n## B\n- fix: b\n", ["line 2 open fix: a", "line 4 open fix: b"]),
+        ("# Plan\n- Owner: Ann\n- Status: draft\n## Tasks\n- [ ] a\n", ["line 5 open a"]),
+        ("- a\n- [x] b\n## More\n- c\n", ["line 1 open a", "line 2 done b", "line 4 open c"]),
+        ("* \u2705 a\n## More\n* b\n", ["line 1 done a", "line 3 open b"]),
+        ("- a\n## Done\n- [x] b\n", ["line 1 open a", "line 3 done b"]),
+        ("- a (done)\n- Done: b\n- c - finished\n- d\n", ["line 4 open d"]),
+        ("- [x] a\n## Risks\n- b\n", ["line 1 done a"]),
+    ],
+)  # fmt: skip
+def test_each_task_is_a_unit_of_work(tmp_path: Path, text: str, expected: list[str]) -> None:
+    assert list_rows(plan_file(tmp_path / "tasks.md", text)) == expected
+
+
+def test_fields_that_belong_to_no_clear_task_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(WaggleError, match="line 2 are fields"):
+        plan_file(tmp_path / "a.md", "- a\n- Status: done\n- b\n- Status: open\n")
+
+
+def test_containers_are_skipped_and_their_contents_awaited(tmp_path: Path) -> None:
+    text = (
+        "Issue key,Issue Type,Summary,Status,Parent,Blocked by\nA-1,Initiative,Shop,Funnel,,\n"
+        "A-2,Epic,UI/UX,To Do,A-1,\nA-3,Story,a,To Do,A-2,\nA-4,Bug,b,To Do,,A-1\n"
+        "A-5,Feature,Basket,To Do,,\nA-6,Story,c,To Do,A-5,\nA-7,Feature,d,To Do,,\n"
+    )
+    plan = plan_file(tmp_path / "jira.csv", text)
+    assert list_rows(plan) == ["A-3 open a", "A-4 open b < A-3", "A-6 open c", "A-7 open d"]
+    assert ([part.line for part in plan.outcome.skipped], plan.outcome.refused) == ([2, 3, 6], [])

@@ -180,3 +180,13 @@ def test_rendering_a_chain_searches_no_cycles(
     monkeypatch.delattr(cycles, "find_cycle_through")
     chain = "".join(f"- [seq:{n + 1}] [depends:{n}] step {n}\n" for n in range(5))
     assert len(device.import_text(chain, rewrite=True).added) == 5
+
+
+@pytest.mark.parametrize("text", ["- [ ] a\n", "- [ ] a\n- never at night\n"])
+def test_a_new_line_adds_a_task_as_the_header_says(device: Device, text: str) -> None:
+    device.import_text(text, rewrite=True)
+    tagged = (device.root / "TODO.md").read_text()
+    bullet = tagged.partition("a new `")[2].partition("`")[0].strip()
+    assert bullet == ("- [ ]" if "night" in text else "-")
+    device.import_text(tagged.replace("[ ] [seq:1] a\n", f"[x] [seq:1] a\n{bullet} b\n"))
+    assert device.list_tasks() == ["a: done", "b: open"]

@@ -9,6 +9,7 @@ json_values    decodes JSON within the limits, and reads loosely typed fields
 
 markdown_list  any Markdown list, with waggle's optional tags
 spec_kit       spec-kit's tasks.md
+heading_plan   a plan whose tasks are headings with fields
 numbered_plan  Kiro's and OpenSpec's tasks.md
 backlog        Backlog.md task files
 task_master    Task Master's tasks.json

@@ -71,6 +71,7 @@ def _read_task(fields: Record, body: str) -> SourceTask:
         status=parse_status(status),
         status_text=status,
         priority=parse_priority(get_text(fields, "priority")),
+        kind=get_text(fields, "type"),
         labels=get_names(fields, "labels"),
         depends=tuple(map(_normalize_id, get_names(fields, "dependencies"))),
         parent=_normalize_id(get_text(fields, "parent_task_id", "parent")),

@@ -58,6 +58,7 @@ def _read_issue(line: int, record: Record) -> SourceTask:
         status="cancelled" if status.lower() == "tombstone" else parse_status(status),
         status_text=status,
         priority=parse_priority(f"p{get_text(record, 'priority').lstrip('pP')}"),
+        kind=get_text(record, "issue_type"),
         labels=get_names(record, "labels"),
         depends=tuple(other for kind, other in links if kind in _BLOCKING_LINKS),
         parent=next((other for kind, other in links if kind == "parent-child"), ""),

@@ -26,13 +26,14 @@ MARKS: Mapping[str, Status] = {
 _CHECKBOX = re.compile(r"\[ ?([^\w\[\]]?|[xX]) ?\](?!\()(\\?\*(?!\*))?\s*")
 """A checkbox that is not a link, and the asterisk that marks it as optional."""
 _DEPENDENCY_CLAUSE = re.compile(
-    r"(?<!not )(?<!no )\b(?:depends? (?:up)?on|depends|dependencies|deps|blocked by)\b[*_: ]*"
-    r"(?P<noun>tasks? )?",
+    r"(?<!not )(?<!no )\b(?:depends? (?:up)?on|depends|dependencies|deps|blocked by"
+    r"|(?:needs|requires|prerequisites?|after)(?=[*_]*:[*_ ]*(?:tasks? |T-?\d)))\b[*_: ]*"
+    r"(?P<noun>tasks? #?)?",
     re.IGNORECASE,
 )
 _QUANTITY = re.compile(r"\d[\d.]* (?!(?:and|to|through|being)\b)[a-z]")
 """A number that is not a task's id, as in `depends on 2 services`."""
-_LIST_SEPARATOR = re.compile(r"(?:[ ,&+/*`]|\band\b)+")
+_LIST_SEPARATOR = re.compile(r"(?:[ ,&+/*`]|\band\b|\b[Tt]ask\b)+")
 _RANGE_SEPARATOR = re.compile(r" ?(?:[-\u2013\u2014]|\.\.|to|through) ?")
 _RANGE_MAX = 200
 """The most tasks that one range expands to, which is already more than a task can depend on."""

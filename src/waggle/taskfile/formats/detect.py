@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from waggle.errors import WaggleError
-from waggle.taskfile.document import parse_document
+from waggle.taskfile.document import ParsedDocument, parse_document
 from waggle.taskfile.formats import (
     backlog,
     beads,
     checklist,
     github,
+    heading_plan,
     json_values,
     markdown_list,
     numbered_plan,
@@ -84,12 +85,28 @@ def _read_markdown(name: str, text: str, known_titles: Collection[str]) -> Parse
     if backlog.is_backlog_task(text):
         return backlog.read_backlog({name: text})
     document = parse_document(text)
-    if not any(entry.has_tags for entry in document.entries):
-        items = checklist.list_items(document.blocks)
-        plan = spec_kit.read_spec_kit(document.lines, document.blocks, items)
-        plan = plan or numbered_plan.read_numbered_plan(document.lines, items, name)
-        if plan is not None:
-            return plan
+    sections = heading_plan.list_sections(document.lines, document.blocks)
+    result = _read_plan(name, document, sections) or _read_list(text, document, known_titles)
+    heading_plan.mark_sections(result.tasks, sections)
+    return result
+
+
+def _read_plan(
+    name: str, document: ParsedDocument, sections: Sequence[heading_plan.PlanSection]
+) -> ParsedTaskList | None:
+    if any(entry.has_tags for entry in document.entries):
+        return None
+    items = checklist.list_items(document.blocks)
+    return (
+        spec_kit.read_spec_kit(document.lines, sections, items)
+        or numbered_plan.read_numbered_plan(document.lines, items, name)
+        or heading_plan.read_heading_plan(sections, items)
+    )
+
+
+def _read_list(
+    text: str, document: ParsedDocument, known_titles: Collection[str]
+) -> ParsedTaskList:
     if all(entry.is_unmarked for entry in document.entries):
         raise build_format_error(
             f"no line starts like a task; {_describe_first_line(text)}",

@@ -74,6 +74,7 @@ def _read_issue(record: Record, *, with_repository: bool) -> SourceTask:
         details=join_sections(("", body), ("", url[0] if url else "")),
         status="cancelled" if status == "done" and is_abandoned else status,
         status_text=state,
+        kind="".join(get_names(record, "issueType") or get_names(record, "type")),
         labels=get_names(record, "labels"),
         depends=tuple(
             prefix + other for other in (*get_names(record, "blockedBy", "number"), *stated)

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Sequence
 
 from waggle.state.task_entries import State
 from waggle.taskfile.diff import LOOKS_DONE_REASON, NO_BULLET_REASON, looks_done
 from waggle.taskfile.document import ParsedDocument, TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
-from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, Status
+from waggle.taskfile.formats.model import (
+    Omission,
+    ParsedTaskList,
+    SourceTask,
+    Status,
+    build_format_error,
+)
+from waggle.taskfile.formats.vocabulary import FIELD_NAMES, parse_field_name, parse_stated_status
 from waggle.taskfile.line import LineError, has_checkbox, parse_line
 from waggle.utils.text import format_count
 
@@ -18,14 +26,14 @@ _STATUSES: dict[State, Status] = {"open": "open", "done": "done", "dropped": "ca
 def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> ParsedTaskList:
     """Return the tasks of a list. In a file with checkboxes, plain bullets are notes.
 
-    There are two exceptions. Ticking off one item of a list whose bullets are `known_titles`, from
-    an earlier import, must not turn the others into notes. And if all checkboxes are nested, they
-    are the sub-tasks of a plain list.
+    There are three exceptions. Items that were ticked off in a plain list do not make it a
+    checklist. A list whose bullets are `known_titles`, from an earlier import, stays a list of
+    tasks. And if all checkboxes are nested, they are the sub-tasks of a plain list.
     """
     result = ParsedTaskList(format="markdown", tasks=[])
     entries = [(entry, _read_entry(document, entry)) for entry in document.entries]
     checkboxes = [entry for entry in document.entries if has_checkbox(entry.item.text)]
-    has_checkboxes = bool(checkboxes)
+    has_checkboxes = _is_checklist(document, entries)
     plain_task_lists = {
         entry.block_start
         for entry, task in entries
@@ -36,10 +44,9 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
     ancestors: list[tuple[int, SourceTask]] = []
     for entry, task in entries:
         is_note = entry.is_plain and has_checkboxes and entry.block_start not in plain_task_lists
-        is_under_notes = entry.section == "notes" or (entry.section == "context" and entry.is_plain)
         if entry.is_unmarked:
             task.problem = NO_BULLET_REASON
-        elif is_under_notes and not entry.has_tags and task.title not in known_titles:
+        elif entry.is_under_notes and task.title not in known_titles:
             reason = "its heading marks it as a note"
             result.skipped.append(Omission(entry.number, entry.item.text, reason))
             continue
@@ -51,10 +58,37 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
         task.parent = ancestors[-1][1].reference if ancestors else ""
         ancestors.append((entry.item.stop, task))
         result.tasks.append(task)
+    _refuse_fields(result.tasks, {entry.number for entry in document.entries if entry.is_plain})
     if document.prose_line_count:
         lines = format_count(document.prose_line_count, "line")
         result.notes.append(f"ignored {lines} of text without bullets")
     return result
+
+
+def _is_checklist(
+    document: ParsedDocument, entries: Sequence[tuple[TaskEntry, SourceTask]]
+) -> bool:
+    """Return whether a file has an open checkbox, or a list that consists of ticked ones."""
+    boxes = [(entry, task) for entry, task in entries if has_checkbox(entry.item.text)]
+    plain_lists = {entry.block_start for entry, _ in entries if entry.is_plain}
+    return any(task.status == "open" and not task.problem for _, task in boxes) or any(
+        entry.section == "open"
+        and entry.block_start not in plain_lists
+        and has_checkbox(document.lines[entry.item.start])  # A check mark is not a checkbox.
+        for entry, _ in boxes
+    )
+
+
+def _refuse_fields(tasks: Sequence[SourceTask], plain_lines: Collection[int]) -> None:
+    """Raise `invalid` if the plain bullets repeat fields such as `Status:` and `Owner:`."""
+    names = [(parse_field_name(task.title), task) for task in tasks if task.line in plain_lines]
+    counts = Counter(name for name, _ in names if name in FIELD_NAMES)
+    fields = [task for name, task in names if counts[name] > 1]
+    if len(fields) * 3 > len(tasks) and (counts["status"] > 1 or len(counts) > 1):
+        raise build_format_error(
+            f"bullets such as line {fields[0].line} are fields, but of no clear task",
+            "Indent each field below the bullet of its task, or give each task a heading.",
+        )
 
 
 def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
@@ -66,11 +100,14 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
     is_struck_out = line.title.startswith("~~") and line.title.endswith("~~")
     if state == "open" and is_struck_out and has_checkbox(entry.item.text):
         state = "dropped"
+    details = document.get_item_notes(entry.item)
+    if state == "open" and entry.is_plain and parse_stated_status(details)[0] == "done":
+        state = "done"
     return SourceTask(
         line=entry.number,
         id=line.seq,
         title=line.title,
-        details=document.get_item_notes(entry.item),
+        details=details,
         status=_STATUSES[state],
         priority=line.priority,
         labels=line.labels,

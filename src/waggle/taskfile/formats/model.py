@@ -11,7 +11,7 @@ from waggle.errors import WaggleError
 Status = Literal["open", "started", "blocked", "deferred", "done", "cancelled", "unknown"]
 Format = Literal[
     "markdown", "spec-kit", "kiro", "openspec", "backlog", "task-master", "ralph", "beads",
-    "github", "jira", "linear", "csv",
+    "github", "jira", "linear", "csv", "headings",
 ]  # fmt: skip
 
 
@@ -35,6 +35,11 @@ class SourceTask(Struct, kw_only=True):
     """The references of the tasks that come first because of the plan's order."""
     parent: str = ""
     """The reference of the task that this one is part of."""
+    kind: str = ""
+    """Its type in a tracker, such as `Epic`."""
+    headings: tuple[str, ...] = ()
+    """The headings above it, outermost first, without the file's title."""
+    is_in_test_first_section: bool = False
     optional: bool = False
     agent: str = ""
     tests: tuple[str, ...] = ()

@@ -10,11 +10,10 @@ from collections.abc import Sequence
 
 from waggle.taskfile.formats import checklist
 from waggle.taskfile.formats.checklist import ListItem
-from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, Status
+from waggle.taskfile.formats.heading_plan import BOLD_TITLE_LEVEL, PlanSection
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.taskfile.formats.sequence import StepSequence
-from waggle.taskfile.formats.vocabulary import parse_status
 from waggle.taskfile.headings import format_heading_path
-from waggle.taskfile.markdown import Block
 
 _ID = re.compile(r"T\d{2,4}(?:[a-z]|\.\d+)?\b", re.IGNORECASE)
 _TAG = r"\[(?:P|US ?\d+\w?|[A-Z][\w ,+-]{0,20})\](?!\()"
@@ -23,32 +22,31 @@ _TASK_START = re.compile(
     rf"(?P<tags>(?:[ *`]*{_TAG}[*`]*){{0,6}})[ :\u2013\u2014-]*"
 )
 _MENTION = re.compile(r"[,&/]|T\d|(?:and|is|has|to|through|comes|covers|blocks)\b")
-_TASK_HEADING = re.compile(r"#+ +(?P<checkbox>\[[ xX]\] *|✅ *)?(?:Task )?")
-_DONE_HEADING = re.compile(r"✅|\[[xX]\]|\b(?:DONE|COMPLETED?)\b(?! [a-z])")
-_STATUS_LINE = re.compile(r"(?im)^\W*status\W+(?:x\W+)?(on hold|won.?t \w+|\w+)")
+_TASK_HEADING = re.compile(r"(?:\[[ xX]\] *|✅ *)?(?:Task )?")
 
 
 def read_spec_kit(
-    lines: Sequence[str], blocks: Sequence[Block], items: Sequence[ListItem]
+    lines: Sequence[str], sections: Sequence[PlanSection], items: Sequence[ListItem]
 ) -> ParsedTaskList | None:
     """Return the plan's tasks, or None if it is not a spec-kit plan."""
     checkboxes = [entry for entry in items if entry.mark is not None]
     numbered = _list_numbered_tasks(checkboxes)
     if numbered and len(numbered) * 4 >= sum(not entry.item.depth for entry in checkboxes):
         # A checkbox without an id is a task among tasks, but not in a closing checklist.
-        sections = {entry.headings for entry in numbered}
+        task_headings = {entry.headings for entry in numbered}
         numbered_lines = {entry.line for entry in numbered}
         chosen = [
             entry
             for entry in checkboxes
-            if entry.line in numbered_lines or (entry.headings in sections and not entry.item.depth)
+            if entry.line in numbered_lines
+            or (entry.headings in task_headings and not entry.item.depth)
         ]
         stops = {entry.item.start: entry.item.stop for entry in chosen}
         steps = [_read_checkbox(lines, entry, stops) for entry in chosen]
         reason = "it has no task id, so it is part of a checklist"
         skipped = checklist.list_skipped_items(items, {entry.line for entry in chosen}, reason)
     else:
-        steps, covered = _read_task_headings(lines, blocks)
+        steps, covered = _read_task_headings(sections)
         if len(steps) < 2:
             return None
         outside = (entry for entry in items if entry.item.start not in covered)
@@ -99,44 +97,28 @@ def _read_checkbox(
 
 
 def _read_task_headings(
-    lines: Sequence[str], blocks: Sequence[Block]
+    sections: Sequence[PlanSection],
 ) -> tuple[list[tuple[SourceTask, str | None]], set[int]]:
     """Read tasks written as headings, such as `### T001: Add it`; also return their lines."""
-    headings = [block for block in blocks if block.kind == "heading"]
     steps: list[tuple[SourceTask, str | None]] = []
     covered: set[int] = set()
-    section = ""
-    for index, block in enumerate(headings):
-        prefix = _TASK_HEADING.match(block.text)
-        task_id, tags, title = _split_task_text(block.text[prefix.end() :] if prefix else "")
-        if not task_id or block.start in covered:
-            section = section if block.start in covered else block.text
+    phase = ""
+    for section in sections:
+        if section.level == BOLD_TITLE_LEVEL or section.start in covered:
             continue
-        end = index + 1
-        while end < len(headings) and _get_level(headings[end]) > _get_level(block):
-            end += 1
-        stop = headings[end].start if end < len(headings) else len(lines)
-        covered.update(range(block.start, stop))
-        details = "\n".join(lines[block.stop : stop]).strip().removesuffix("---").strip()
+        task_id, tags, title = _split_task_text(_TASK_HEADING.sub("", section.title, count=1))
+        if not task_id:
+            phase = section.title
+            continue
+        covered.update(range(section.start, section.stop))
+        status, _ = section.status
         task = SourceTask(
-            line=block.start + 1,
+            line=section.start + 1,
             id=task_id,
             title=title,
-            details=details,
-            status=_read_heading_status(block.text, details),
+            details=section.details,
+            status=status if status in {"done", "cancelled", "deferred"} else "open",
             labels=tuple(tag for tag in tags if tag not in {"P", "X"}),
         )
-        steps.append((task, section if "P" in tags else None))
+        steps.append((task, phase if "P" in tags else None))
     return steps, covered
-
-
-def _read_heading_status(heading: str, details: str) -> Status:
-    stated = parse_status(match[1]) if (match := _STATUS_LINE.search(details)) else "open"
-    if stated in {"done", "cancelled", "deferred"}:
-        return stated
-    is_ticked = "- [x]" in details.lower() and "- [ ]" not in details
-    return "done" if is_ticked or _DONE_HEADING.search(heading) else "open"
-
-
-def _get_level(heading: Block) -> int:
-    return len(heading.text) - len(heading.text.lstrip("#"))

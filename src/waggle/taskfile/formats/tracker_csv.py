@@ -41,6 +41,7 @@ _COLUMN_NAMES = {
     "parent": "parentkey parentissue parent parentid customfieldepiclink epiclink",
     "depends": "inwardissuelinkblocks blockedby dependson dependencies",
     "blocks": "outwardissuelinkblocks blocks blocking",
+    "kind": "issuetype workitemtype worktype type",
     "team": "team",
 }
 """The normalized headers that each field is read from, best first."""
@@ -168,6 +169,7 @@ def _read_issue(line: int, row: _Row) -> SourceTask:
         status=_read_status(row),
         status_text=_get_first(row, "status"),
         priority=parse_priority(_get_first(row, "priority")),
+        kind=_get_first(row, "kind"),
         labels=tuple(_split_values(row, "labels")),
     )
 
