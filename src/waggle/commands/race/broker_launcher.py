@@ -143,12 +143,13 @@ class BrokerLauncher:
     def _hand_over_on_first_call(
         self, registration: Mapping[str, object], listening: socket.socket
     ) -> None:
-        """Hand over `listening` when a client connects. If that fails, the client gets an error."""
-        with listening, selectors.DefaultSelector() as selector, contextlib.suppress(OSError):
+        """Hand over `listening` when a client connects."""
+        with listening, selectors.DefaultSelector() as selector:
             selector.register(listening, selectors.EVENT_READ)
             selector.register(self._stop_receiver, selectors.EVENT_READ)
             if all(key.fileobj is listening for key, _ in selector.select()):
-                self._hand_over(registration, listening)
+                with contextlib.suppress(OSError):  # The socket closes, so the client reports it.
+                    self._hand_over(registration, listening)
 
     def _hand_over(self, registration: Mapping[str, object], listening: socket.socket) -> None:
         with self._start_lock:
