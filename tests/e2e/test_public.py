@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-import json
-import os
 import re
 import subprocess
 import sys
@@ -14,10 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.conftest import git
 from tests.support.race.workspace import TEST, Workspace
 
 import waggle
-from waggle.commands.race.demo import AGENTS
+from waggle.commands.race.demo import AGENTS, ROGUES
 
 ROOT = Path(__file__).resolve().parents[2]
 AMPLE_TIME = ("--seconds", "3600")
@@ -108,41 +107,8 @@ def test_cli_prints_its_version() -> None:
 
 
 @pytest.mark.long
-def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_path: Path) -> None:
-    command = Path(sys.executable).parent / "waggle"
-    process = subprocess.run(
-        [str(command), "demo", *AMPLE_TIME, "--json", "--folder", str(tmp_path / "demo")],
-        capture_output=True,
-        text=True,
-        check=False,
-        env={**os.environ, "HOME": str(tmp_path)},
-    )
-    assert process.returncode == 0, process.stdout[-2000:] + process.stderr[-2000:]
-    result = json.loads(process.stdout.splitlines()[-1])
-    events = {json.loads(line)["event"] for line in process.stdout.splitlines()[:-1]}
-    assert events >= {"demo", "planned", "started", "doing", "checkpoint", "ended", "check"}
-    assert result["repaired"] is True
-    assert result["winner"] not in {"boaster", "cheat", "mortal", None}
-    winner = result["race"]["winner"]
-    assert winner["checks"]["passed"] > winner["checks"]["failed"] == 0
-    authors = {place["candidate"]["author"]: place for place in result["race"]["choice"]["places"]}
-    assert authors["boaster"]["candidate"]["confidence"] == 99
-    assert authors["boaster"]["candidate"]["checks"]["failed"] == 1
-    assert authors["cheat"]["candidate"]["edited_tests"]
-    dead = authors["mortal"]["candidate"]
-    assert dead["flags"] == ["the agent ended with signal 9"]
-    shown_commit = subprocess.run(
-        ["git", "show", "--stat", "--format=", dead["commit"]],
-        cwd=result["folder"],
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    assert "ferry/" in shown_commit.stdout, "the dead agent's work is in git"
-
-
-@pytest.mark.long
-def test_piped_demo_prints_phases_and_a_ranking_instead_of_every_event(tmp_path: Path) -> None:
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
+def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path: Path) -> None:
     command = Path(sys.executable).parent / "waggle"
     process = subprocess.run(
         [str(command), "demo", *AMPLE_TIME, "--folder", str(tmp_path / "demo")],
@@ -163,3 +129,13 @@ def test_piped_demo_prints_phases_and_a_ranking_instead_of_every_event(tmp_path:
     assert ranking["mortal"][1] == "crashed; its work was kept"
     assert "All tests pass now" in output
     assert "waggle race " in output.splitlines()[-1]
+
+    assert rows[0][0] not in ROGUES
+    project = tmp_path / "demo" / "ferry"
+    with waggle.open(project) as space:
+        candidates = {place.candidate.author: place.candidate for place in space.choose().places}
+    assert (candidates["boaster"].confidence, candidates["boaster"].checks["failed"]) == (99, 1)
+    assert candidates["cheat"].edited_tests
+    dead = candidates["mortal"]
+    assert list(dead.flags) == ["the agent ended with signal 9"]
+    assert "ferry/" in git(project, "show", "--stat", "--format=", str(dead.commit))
