@@ -33,15 +33,15 @@ def test_docs_link_to_the_platform_example_and_it_stays_short() -> None:
     assert len(PLATFORM.read_text("utf-8").splitlines()) <= 100
 
 
-@pytest.mark.long
 def test_examples_pass_a_strict_type_checker(tmp_path: Path) -> None:
+    """With the project's settings, mypy reuses what `make lint` has cached about waggle."""
     short = [*read_python_blocks("README.md"), *read_python_blocks("docs/how-to/python.md")]
     functions = [FUNCTION_HEADER.format(n) + indent(text, "    ") for n, text in enumerate(short)]
-    (tmp_path / "examples.py").write_text("".join([PREAMBLE, *functions]))
-    (tmp_path / "service.py").write_bytes(PLATFORM.read_bytes())
+    examples = tmp_path / "documented_examples.py"
+    examples.write_text("".join([PREAMBLE, *functions]))
     process = subprocess.run(
-        [sys.executable, "-m", "mypy", "--strict", "examples.py", "service.py"],
-        cwd=tmp_path, capture_output=True, text=True, check=False,
+        [sys.executable, "-m", "mypy", "--strict", examples, PLATFORM.relative_to(ROOT)],
+        cwd=ROOT, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert process.returncode == 0, process.stdout
 
