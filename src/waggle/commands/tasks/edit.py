@@ -49,7 +49,6 @@ from waggle.state.tasks import (
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
-from waggle.worktree import commits
 
 WorkOpt = Annotated[
     tuple[str, ...],
@@ -111,6 +110,8 @@ class TaskAdded(Model, frozen=True, kw_only=True):
 
 def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
     """Return a task's base commit, or None in a repository without commits."""
+    from waggle.worktree import commits  # imported lazily: only `task add` needs it
+
     if revision:
         return commits.resolve_and_fetch_revision(
             context.repository, context.cwd_repository, revision
