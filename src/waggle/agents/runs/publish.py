@@ -85,22 +85,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     base = worker_report.base if worker_report else task.body.base
     tree = commits.get_tree_id(repository, commit)
     if base is not None:
-        if tree == commits.get_tree_id(repository, base):
-            raise WaggleError(
-                "invalid",
-                "the candidate has no changes compared with the task's base",
-                "Make a change, or vote for another candidate.",
-            )
-        oversized = commits.find_oversized_files(
-            repository, base, commit, space.config.content_bytes_max
-        )
-        if oversized:
-            raise WaggleError(
-                "limit",
-                "too large for a candidate: "
-                f"{', '.join(map(commits.to_display_path, oversized[:5]))}",
-                "Add these files to .gitignore, or raise content_bytes_max in config.toml.",
-            )
+        _require_publishable_change(space, base, commit, tree)
     raced = origin != "freely"
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
@@ -141,6 +126,25 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     written = space.append(draft, by)
     space.commit_journal()
     return written
+
+
+def _require_publishable_change(space: LocalSpace, base: str, commit: str, tree: str) -> None:
+    repository = space.repository
+    if tree == commits.get_tree_id(repository, base):
+        raise WaggleError(
+            "invalid",
+            "the candidate has no changes compared with the task's base",
+            "Make a change, or vote for another candidate.",
+        )
+    oversized = commits.find_oversized_files(
+        repository, base, commit, space.config.content_bytes_max
+    )
+    if oversized:
+        raise WaggleError(
+            "limit",
+            f"too large for a candidate: {', '.join(map(commits.to_display_path, oversized[:5]))}",
+            "Add these files to .gitignore, or raise content_bytes_max in config.toml.",
+        )
 
 
 def hash_content(text: str | None, files: Mapping[str, bytes]) -> str:
