@@ -106,7 +106,7 @@ def test_usage_limit_from_the_codex_adapter_pauses_the_run(workspace: Workspace)
     run = race(workspace, "limit", status=10).get_run()
     assert (run["status"], run["note"]) == (
         "paused",
-        "You've hit your usage limit. Try again at 11:25 PM.",
+        "You've hit your usage limit. Try again in 3 hours.",
     )
     assert run["until"]
 

@@ -135,7 +135,7 @@ def run_scenario(prompt: str) -> str:
         send_agent_message("I looked.\n- name the bees\n- count them")
         return "end_turn"
     if SCENARIO == "limit":
-        send_adapter_error("You've hit your usage limit. Try again at 11:25 PM.")
+        send_adapter_error("You've hit your usage limit. Try again in 3 hours.")
         return "end_turn"
     if SCENARIO in {"waits", "deaf", "upset"} or (
         SCENARIO == "remembers" and not SESSION_FILE.exists()
