@@ -270,7 +270,8 @@ def test_broker_holds_lock_while_command_runs_in_sandbox(race: BrokeredRace) -> 
     for _ in range(2):
         ran = race.waggle(BEN, "lock", "staging", "--", "sh", "-c", "echo mine; exit 3")
         assert (ran.status, ran.out) == (3, "mine\n"), ran
-    assert "`waggle lock`" in race.expect_refusal(BEN, "lock", "staging", "--wait=1", "--", "true")
+    assert race.waggle(BEN, "lock", "staging", "--wait=1", "--", "true").status == 0
+    assert race.expect_refusal(BEN, "lock", "staging", "--space", "other", "--", "true")
 
 
 @pytest.mark.parametrize("sent_signal", [signal.SIGINT, signal.SIGKILL])
