@@ -17,7 +17,7 @@ from waggle.forge.traits import ForgeTraits, load_traits
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 
-_ALL_TRAITS = {traits.kind: traits for traits in map(load_traits, reversed(FORGES))}
+_ALL_TRAITS = {traits.kind: traits for traits in map(load_traits, reversed([*FORGES]))}
 """One for each API, in the order in which a server is probed."""
 _WEB_HOSTS = dict(item for traits in _ALL_TRAITS.values() for item in traits.hosts.items())
 _SCP_PATTERN = re.compile(r"(?:[^/]*@)?(\[[0-9a-fA-F:]+\]|[^/:@\[\]]+):(?!:)(.+)")
