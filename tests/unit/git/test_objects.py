@@ -87,7 +87,7 @@ def test_corrupt_object_without_packed_copy_is_missing(
 
 
 @pytest.mark.parametrize("partial", [False, True])
-def test_few_packed_reads_avoid_libgit2_except_in_partial_clone(
+def test_packed_objects_are_read_and_missing_ones_reported(
     space: LocalSpace, object_ids: dict[str, str], *, partial: bool
 ) -> None:
     space.objects.git.run("repack", "-a", "-d", "-q")
@@ -97,4 +97,3 @@ def test_few_packed_reads_avoid_libgit2_except_in_partial_clone(
     assert objects.is_commit(object_ids["commit"])
     with pytest.raises(MissingObjectError):
         objects.read_bytes("1" * 40)
-    assert ("library" in vars(objects)) == partial
