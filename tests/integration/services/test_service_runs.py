@@ -276,3 +276,24 @@ def test_check_and_combine_get_services_too(workspace: Workspace) -> None:
     assert [check["exit"] for check in workspace.json("check", first)["checks"]] == [0]
     combined = workspace.waggle("combine", first, second)
     assert combined.status == 0, combined
+
+
+def test_doctor_does_not_repeat_failing_tests_outside_the_sandbox(workspace: Workspace) -> None:
+    test = f"echo x >>{workspace.marks / 'ran'}; false"
+    workspace.commit({POLICY_FILE: f"tests = [{test!r}]\n{CACHE}"})
+    workspace.json("init")
+    assert "It was not tried outside" in workspace.waggle("doctor").out
+    assert workspace.count_marks("ran") == 1
+
+
+def test_changes_whose_init_conflicts_do_not_land_together(workspace: Workspace) -> None:
+    table = f'tests = ["true"]\n{CACHE}init = "test $(cat *.sql | wc -l) -lt 3"\n'
+    workspace.commit({POLICY_FILE: table, "first.sql": "x\n"})
+    workspace.json("init")
+    for title in ("one", "two"):
+        workspace.json("task", "add", title)
+    agent = shlex.join(["sh", "-c", "echo x >$WAGGLE_TASK.sql"])
+    workspace.waggle("work", "--agent", agent, "--jobs", "2", "--max-tasks", "2", "--no-reviewer")
+    landed = workspace.waggle("land")
+    assert workspace.git("ls-tree", "--name-only", "main").count(".sql") < 3
+    assert landed.status == 0 or "the setup or a service fails on the branch" in landed.err

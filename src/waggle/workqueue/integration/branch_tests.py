@@ -178,6 +178,7 @@ class QueueTests:
         status = next((result.exit for result in suite.commands.values() if result.exit), 1)
         # New failures come first, so that a long list of excused ones cannot crowd them out.
         failing = sorted(suite.failing, key=lambda name: (name in self.baseline.failing, name))
+        setup = "the setup or a service" if self.test_env.sandbox.policy.services else "the setup"
         return TreeCheck(
             tree=commits.get_tree_id(self.runner.space.repository, commit),
             tests=self.digest,
@@ -185,7 +186,7 @@ class QueueTests:
             # A verdict cannot promise how many slow tests its candidate adds or removes.
             ran=suite.count_tests({*self.branch_commands} - {*self.commands}),
             fails=len(suite.failing),
-            failing=self._limit_names(["the setup"] if suite.setup_error else failing),
+            failing=self._limit_names([setup] if suite.setup_error else failing),
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
             flaky=self._limit_names(sorted(suite.flaky)),
         )

@@ -80,6 +80,13 @@ def check_sandbox_tests(
         yield make_warning(CODE, f"`{tests}`: {inside.blocker.message}", inside.blocker.next_step)
     elif inside.failed_command is None:
         yield make_ok(CODE, f"`{tests}` passes in the sandbox")
+    elif sandbox.policy.services:
+        message = (
+            f"`{inside.failed_command}` fails in the sandbox. It was not tried outside, where it "
+            "could change the data in your own servers"
+        )
+        next_step = inside.blocker.next_step if inside.blocker else "Run it yourself to compare."
+        yield make_warning(CODE, message, next_step)
     else:
         context.emit(
             "testing", f"That failed. Running it in a copy outside the sandbox ({limit})..."
