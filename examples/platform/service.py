@@ -78,11 +78,8 @@ def create_project(directory: Path) -> Path:
     for name, text in PROJECT.items():
         (directory / name).write_text(text)
     identity = ("-c", "user.name=customer", "-c", "user.email=customer@example.invalid")
-    for args in (
-        ["init", "-q", "--object-format=sha1"],
-        ["add", "."],
-        ["commit", "-q", "-m", "a shop"],
-    ):
+    init = ["init", "-q", "--object-format=sha1"]
+    for args in (init, ["add", "."], ["commit", "-q", "-m", "a shop"]):
         subprocess.run(["git", *identity, *args], cwd=directory, check=True)
     return directory
 

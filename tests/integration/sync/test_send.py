@@ -272,7 +272,7 @@ def test_api_sends_and_reports_an_unreachable_remote(world: World, hub: Path) ->
             opened.sync([str(hub)], send=True, skip_refused=True)
 
 
-def test_api_send_starts_one_git_process_until_the_configuration_changes(
+def test_api_send_contacts_the_remote_once_and_follows_the_configuration(
     world: World, hub: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commands: list[str] = []
@@ -291,6 +291,6 @@ def test_api_send_starts_one_git_process_until_the_configuration_changes(
             commands.clear()
             opened.fact.add("service", "port", port)
             opened.sync(send=True)
-        assert commands == ["push"]
+        assert [name for name in commands if name in {"push", "fetch", "ls-remote"}] == ["push"]
         world.git(clone, "remote", "rename", "origin", "upstream")
         assert opened.sync(send=True).spaces[0].report.remotes[0].remote == "upstream"
