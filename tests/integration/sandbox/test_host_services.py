@@ -58,7 +58,9 @@ def list_records(workspace: Workspace) -> list[Path]:
 @pytest.fixture
 def owner(workspace: Workspace) -> Iterator[subprocess.Popen[bytes]]:
     """Yield a process that is in the middle of a `start`, which ends with the mark `go`."""
-    start = "touch $MARKS/starting; until [ -e $MARKS/go ]; do sleep 0.01; done; echo 7"
+    # If its keeper is killed, the command must also end once the test's files are gone.
+    wait = "while [ -e $MARKS/starting ] && [ ! -e $MARKS/go ]; do sleep 0.02; done"
+    start = f"touch $MARKS/starting; {wait}; echo 7"
     argv = [sys.executable, "-c", OWNER, __file__, str(workspace.directory), start]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, cwd=Path(__file__).parents[3]) as process:
         wait_until((workspace.marks / "starting").exists, "`start` runs")
