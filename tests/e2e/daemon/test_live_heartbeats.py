@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from tests.conftest import git
-from tests.e2e.daemon.test_up import POLL_INTERVAL_S, TIMEOUT_S, build_argv, clones, run_daemon
+from tests.e2e.daemon.test_up import (
+    POLL_INTERVAL_S,
+    TIMEOUT_S,
+    clones,
+    run_daemon,
+    run_json,
+)
 from tests.support.race.workspace import run_json_in_process
 
 from waggle.state.presence import INTERVALS_MIN
@@ -18,17 +22,6 @@ from waggle.state.presence import INTERVALS_MIN
 __all__ = ["clones"]  # a fixture
 
 Agent = dict[str, Any]
-
-
-def run_json(directory: Path, *args: str) -> dict[str, object]:
-    """Run a command in a process of its own, which spaces out heartbeats."""
-    result = subprocess.run(
-        build_argv(*args, "--json"), cwd=directory, capture_output=True, text=True, check=False
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
-    output = json.loads(result.stdout)
-    assert isinstance(output, dict)
-    return output
 
 
 def find_agent(directory: Path, name: str) -> Agent | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import socket
@@ -46,6 +47,17 @@ def clones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Pat
 
 def build_argv(*args: str) -> list[str]:
     return [sys.executable, "-m", "waggle", *args]
+
+
+def run_json(directory: Path, *args: str) -> dict[str, object]:
+    """Run a command that must succeed in a process of its own, and return its JSON output."""
+    result = subprocess.run(
+        build_argv(*args, "--json"), cwd=directory, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    output = json.loads(result.stdout)
+    assert isinstance(output, dict)
+    return output
 
 
 def list_titles(directory: Path, *tokens: object) -> list[str]:
