@@ -269,5 +269,6 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
     if result.tied and not any(asked.answer for asked in result.questions):
         first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
         yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"
-    yield f"next: `waggle diff {task}` shows the winner's changes,"
-    yield f"      `waggle apply {task}` copies them into your working tree"
+    winner = shorten_id(result.winner.id)  # The task's id would mean whichever leads by then.
+    yield f"next: `waggle diff {winner}` shows the winner's changes,"
+    yield f"      `waggle apply {winner}` copies them into your working tree"
