@@ -5,11 +5,13 @@ votes          votes on candidates
 checks         results of commands that were run on candidates
 rulings        the operator's rulings and rejections
 verdicts       whether a candidate completes its task, with the evidence
+comparisons    how two candidates relate in their source changes and their tests
 tiebreak       the input on which tied candidates differ most, and its expected value
 projection     the fold that applies all of these entries to the view
 ballot         the data needed to rank one task's candidates
 track_records  the voter groups of a space, and how often each was right
 voter_weights  the weight that a track record earns
 rules          pure ranking rules over a ballot
+findings       whether the candidates agree, one is better, or a person must decide
 outcome        composes the rules and explains the ranking
 """

@@ -13,9 +13,10 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
-from waggle.ranking import candidates, checks, rulings, tiebreak, votes
+from waggle.ranking import candidates, checks, comparisons, rulings, tiebreak, votes
 from waggle.ranking.candidates import ProposedCandidate, get_unverified_writer_family
 from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
+from waggle.ranking.comparisons import ComparisonSide
 from waggle.ranking.rulings import RulingInForce
 from waggle.ranking.track_records import (
     EMPTY_TRACK_RECORDS,
@@ -104,6 +105,8 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     """The reader's replica, or None to treat every author as local."""
     verdict: Verdict | None = None
     """The latest verdict of a trusted device; None if there is none."""
+    comparisons: tuple[ComparisonSide, ...] = ()
+    """Its side of each comparison with another candidate, by trusted devices."""
 
     @property
     def name(self) -> str:
@@ -218,7 +221,11 @@ def _read_candidates(
         ]
     )
     entries, rejections = [], rulings.get_rejections(db, task)
-    verdicts = read_verdicts(db, [row.fields[0] for row in rows], trusted_replicas)
+    ids = [row.fields[0] for row in rows]
+    verdicts = read_verdicts(db, ids, trusted_replicas)
+    sides = comparisons.split_into_sides(
+        comparisons.read_comparisons(db, ids, trusted_replicas).values()
+    )
     tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
     for row in rows:
         test_runs = test_runs_by_number.get(row.number, ())
@@ -240,6 +247,7 @@ def _read_candidates(
                 rejected=rejection.reason if rejection else None,
                 local_replica=local_replica,
                 verdict=verdicts.get(item.id),
+                comparisons=tuple(sides.get(item.id, ())),
             )
         )
     return tuple(entries)

@@ -29,6 +29,7 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
+from waggle.ranking.findings import Finding
 from waggle.ranking.rules import (
     ALIASES,
     DEFAULT_RULE,
@@ -96,6 +97,7 @@ class Outcome(Model, frozen=True, kw_only=True):
     said: str = ""
     """A sentence that explains why the first candidate ranks first."""
     superseded: tuple[BallotCandidate, ...] = ()
+    finding: Finding = Finding()
 
     @property
     def equals(self) -> tuple[BallotCandidate, ...]:

@@ -12,23 +12,24 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from waggle.log.entry import Body, Entry
-from waggle.ranking import candidates, checks, rulings, tiebreak, verdicts, votes
+from waggle.ranking import candidates, checks, comparisons, rulings, tiebreak, verdicts, votes
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import Check
+from waggle.ranking.comparisons import Comparison
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.view.view import Tables
 
-_TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts)
+_TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts, comparisons)
 
 
 class RankingFold:
     """The fold for ranking entries. See view/view.py for the contract of a fold."""
 
     name = "choice"
-    version = 16
+    version = 17
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,
@@ -39,6 +40,7 @@ class RankingFold:
         Value,
         Answer,
         VerdictRecord,
+        Comparison,
     )
     schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES)
     digest_queries_by_table: Mapping[str, str] = {
@@ -67,6 +69,7 @@ class RankingFold:
             checks.fold_checks(tables, check_entries)
         for entry, record in by_kind[VerdictRecord]:
             verdicts.store_verdict(tables, entry, record.candidate, record.verdict)
+        comparisons.fold_comparisons(tables, by_kind[Comparison])
         if tiebreak_entries := by_kind[Value] + by_kind[Answer]:
             tiebreak.fold_values_and_answers(tables, tiebreak_entries)
         if vote_entries := by_kind[Vote]:

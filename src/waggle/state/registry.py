@@ -12,8 +12,8 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        16,
-        "71be8a1d",
+        17,
+        "b23eca8f",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),

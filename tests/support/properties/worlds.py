@@ -23,6 +23,7 @@ from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import format_public_key, sign_message
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.ranking.comparisons import Comparison, FailedTest
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -222,6 +223,20 @@ def _vote(world: EntryGenerator) -> Vote:
 
 def _verdict(world: EntryGenerator) -> VerdictRecord:
     return VerdictRecord(candidate=world.candidate(), verdict=world.random.choice(VERDICTS))
+
+
+def _comparison(world: EntryGenerator) -> Comparison:
+    task, failures = world.task(), ((), (FailedTest(test="test_a", assertion="1 != 2"),))
+    first = world.candidate(task)
+    return Comparison(
+        first=first,
+        second=world.candidate(task),
+        level=world.random.choice(("same change", "similar", "different files")),
+        similarity=world.random.choice((0, 60, 100)),
+        first_failed=world.random.choice(failures),
+        second_failed=world.random.choice(failures),
+        preferred=world.random.choice((None, first)),
+    )
 
 
 def _check(world: EntryGenerator) -> Check:
@@ -556,6 +571,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     Vote: _vote,
     Check: _check,
     VerdictRecord: _verdict,
+    Comparison: _comparison,
     Ruling: _ruling,
     Rejection: _rejection,
     WorkPause: _pause,
