@@ -1,9 +1,10 @@
-"""Cost tracking: an unknown cost is not zero, and the cheapest agent is tried first."""
+"""Cost tracking: an unknown cost is not zero, and the cheapest agent can be tried first."""
 
 from __future__ import annotations
 
 from itertools import count
 
+import pytest
 from tests.conftest import World
 from tests.support.race.workspace import Workspace
 
@@ -15,6 +16,8 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.costs import rank_agents_by_price
 from waggle.state.runs import RunEnd, RunPlan, RunUsage
 from waggle.state.task_entries import TaskAdd
+from waggle.workqueue.integration.model import AttemptPlan, QueuedTask
+from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.budget import (
     compute_budget_use,
     describe_unlimited_agents,
@@ -165,3 +168,24 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     assert "2 of 4 runs are not included in the prices" in output
     for wrong in ("soon", "25:00", "2026-13-01"):
         assert workspace.expect_error("cost", "--since", wrong)[1]["code"] == "invalid"
+
+
+@pytest.mark.parametrize(
+    ("prefers_cheapest", "busy", "expected"),
+    [
+        (False, [], ["codex", "claude", "gemini"]),
+        (False, ["codex"], ["claude", "codex", "gemini"]),
+        (True, [], ["gemini", "claude", "codex"]),
+        (True, ["gemini"], ["claude", "gemini", "codex"]),
+    ],
+)
+def test_agents_start_in_the_listed_order_unless_the_cheapest_is_requested(
+    world: World, busy: list[str], expected: list[str], *, prefers_cheapest: bool
+) -> None:
+    space, listed = world.open_space(), ["codex", "claude", "gemini"]
+    task = QueuedTask(id=add_task(space, "parser"), at=1, title="parser")
+    record_run(space, task.id, "claude", 1.0, passed=True)
+    record_run(space, task.id, "gemini", 0.4, passed=True)
+    planner = AttemptPlanner(space, None, lambda n: n - 1, prefers_cheapest=prefers_cheapest)
+    first = AttemptPlan(task=task.id, agent=planner._choose_agent(task, (), listed, busy), base="")
+    assert [plan.agent for plan in planner.plan_race(task, first, 3, listed)] == expected

@@ -84,6 +84,10 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     no_join: Annotated[bool, opt("do not let idle agents join a task that is already running")] = (
         False
     )
+    cheapest_first: Annotated[
+        bool,
+        opt("prefer the agent whose accepted candidates cost least; default: the order given"),
+    ] = False
     reviewer: Annotated[
         str | None,
         opt(
@@ -201,6 +205,7 @@ def create_worker_factory(
         jobs=request.jobs,
         race=request.race,
         joins=not request.no_join and request.max_tasks is None,
+        cheapest_first=request.cheapest_first,
         max_tasks=request.max_tasks,
         labels=request.label,
         until_ms=until_ms,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+import math
 from collections.abc import Callable, Collection, Sequence
 from typing import TypeVar
 
@@ -51,12 +51,18 @@ class AttemptPlanner:
     """Plans attempts on this device."""
 
     def __init__(
-        self, space: LocalSpace, test_env: TestEnvironment, random_below: Callable[[int], int]
+        self,
+        space: LocalSpace,
+        test_env: TestEnvironment,
+        random_below: Callable[[int], int],
+        *,
+        prefers_cheapest: bool = False,
     ) -> None:
         """Store the dependencies. `random_below(n)` returns a random integer below `n`."""
         self._space = space
         self._test_env = test_env
         self._random_below = random_below
+        self._prefers_cheapest = prefers_cheapest
 
     def plan_attempt(
         self,
@@ -168,11 +174,11 @@ class AttemptPlanner:
         )
 
     def plan_race(
-        self, plan: AttemptPlan, count: int, available: Sequence[str]
+        self, task: QueuedTask, plan: AttemptPlan, count: int, available: Sequence[str]
     ) -> list[AttemptPlan]:
-        """Return plans for `count` agents to attempt one task, preferring different clients."""
+        """Return plans for `count` agents to attempt `task`, preferring different clients."""
         others = [agent for agent in available if agent != plan.agent]
-        order = [plan.agent, *others]
+        order = [plan.agent, *self._order_agents(task, others)]
         return [
             replace(plan, agent=order[index % len(order)], is_race=True) for index in range(count)
         ]
@@ -184,7 +190,7 @@ class AttemptPlanner:
         available: Sequence[str],
         busy: Collection[str],
     ) -> str:
-        """Choose the task's assignee, or else the cheapest of the least busy agents.
+        """Choose the task's assignee, or else the first of the least busy agents.
 
         Clients that already failed at this task are skipped as long as another one is available.
         """
@@ -200,20 +206,20 @@ class AttemptPlanner:
             or [item for item in available if get_vendor(item) not in failed]
             or [*available]
         )
-        running = Counter(busy)
-        least = min(running[item] for item in choices)
-        choices = [item for item in choices if running[item] == least]
+        return min(self._order_agents(task, choices), key=list(busy).count)
+
+    def _order_agents(self, task: QueuedTask, agents: Sequence[str]) -> Sequence[str]:
+        """Return `agents` as the user listed them, or by their known prices if the user asked."""
+        if not self._prefers_cheapest:
+            return agents
         db = self._space.refresh_view()
         priced = rank_agents_by_price(
             db, task.labels, get_trusted_replicas(db, self._space.replica)
         )
-        order = [item.agent for item in priced if item.microusd is not None]
-        with_prices = [item for item in choices if command_lines.abbreviate_home(item) in order]
-        if with_prices:
-            return min(
-                with_prices, key=lambda item: order.index(command_lines.abbreviate_home(item))
-            )
-        return self.choose_random_element(choices)
+        prices = {item.agent: item.microusd for item in priced if item.microusd is not None}
+        return sorted(
+            agents, key=lambda agent: prices.get(command_lines.abbreviate_home(agent), math.inf)
+        )
 
     def _find_change_to_continue(
         self, snapshot: Snapshot, earlier_attempts: Sequence[Attempt], failures: int

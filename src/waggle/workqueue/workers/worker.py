@@ -66,7 +66,12 @@ class Worker:
         self.branch_tester = BranchTester(
             attempts.space, attempts.by, config.tests, context, self._notify, self.wakeup
         )
-        self.planner = AttemptPlanner(attempts.space, config.tests.test_env, context.random_below)
+        self.planner = AttemptPlanner(
+            attempts.space,
+            config.tests.test_env,
+            context.random_below,
+            prefers_cheapest=config.options.cheapest_first,
+        )
         self._checkpoints = CheckpointPusher(context)
         self._taken: set[str] = set()
         """The tasks that it has started and not lost to another worker."""
@@ -489,7 +494,7 @@ class Worker:
             snapshot, scheduled, start, available, busy, joined_attempt
         )
         plans = (
-            self.planner.plan_race(plan, self.options.race, available)
+            self.planner.plan_race(task, plan, self.options.race, available)
             if self.options.race > 1 and not plan.revises
             else []
         )

@@ -48,6 +48,7 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     """The number of concurrent agents, or None for one of each."""
     race: int
     joins: bool
+    cheapest_first: bool = False
     labels: tuple[str, ...]
     until_ms: int | None
     max_tasks: int | None
@@ -158,6 +159,7 @@ class WorkerFactory:
             jobs=arguments.jobs or len(effective_policy.agents),
             race=arguments.race,
             joins=arguments.joins,
+            cheapest_first=arguments.cheapest_first,
             labels=arguments.labels,
             until_ms=arguments.until_ms,
             max_tasks=arguments.max_tasks,

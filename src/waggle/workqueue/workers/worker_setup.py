@@ -34,6 +34,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     """The number of agents that attempt each task. One of their candidates is chosen."""
     joins: bool = True
     """Whether an idle agent joins a task that another agent is working on."""
+    cheapest_first: bool = False
+    """Whether agents are preferred by their price instead of by their order in `agents`."""
     labels: tuple[str, ...] = ()
     until_ms: int | None = None
     """The end time, or None to stop when nothing is left to do."""
@@ -89,7 +91,7 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """
     now_ms: Callable[[], int]
     random_below: Callable[[int], int]
-    """Returns a random integer below its argument, which spreads workers across agents."""
+    """Returns a random integer below its argument, which spreads workers across tasks."""
     notify: Callable[[EventName, str, str], None]
     """Receives progress reports: the event name, a message and the task."""
     reserve: Callable[[str], bool] = lambda _task: True
