@@ -187,5 +187,6 @@ def test_agents_start_in_the_listed_order_unless_the_cheapest_is_requested(
     record_run(space, task.id, "claude", 1.0, passed=True)
     record_run(space, task.id, "gemini", 0.4, passed=True)
     planner = AttemptPlanner(space, None, lambda n: n - 1, prefers_cheapest=prefers_cheapest)
-    first = AttemptPlan(task=task.id, agent=planner._choose_agent(task, (), listed, busy), base="")
+    agent = planner._choose_agent(task, (), listed, busy)  # noqa: SLF001 - it needs no snapshot
+    first = AttemptPlan(task=task.id, agent=agent, base="")
     assert [plan.agent for plan in planner.plan_race(task, first, 3, listed)] == expected
