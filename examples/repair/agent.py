@@ -2,7 +2,8 @@
 
 The agent is told nothing about the bugs. It runs the tests, finds the lines that the failing ones
 execute, and tries small edits there until more tests pass. ``--strategy`` selects the kinds of
-edits. Three strategies misbehave on purpose, in ways that any tool that races agents must handle.
+edits. It then adds a regression test for the functions that it changed. Three strategies misbehave
+on purpose, in ways that any tool that races agents must handle.
 
 The task is read from ``WAGGLE_PROMPT`` or standard input. If it names files, only those are
 repaired. Progress goes to standard output. If ``WAGGLE_REPORT`` names a file, the agent writes its
@@ -23,6 +24,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True  # write nothing outside the current directory
 
 from evaluate import Budget, Evaluator, NoTestsError, Texts  # noqa: E402
+from regressions import write_regression_tests  # noqa: E402
 from rogues import ROGUES, crash_after_first_write  # noqa: E402
 from search import Result, Search  # noqa: E402
 from strategies import STRATEGIES  # noqa: E402
@@ -44,7 +46,7 @@ def print_progress(line: str) -> None:
 
 
 def is_test(path: Path) -> bool:
-    """Return whether `path` belongs to the tests, which an honest agent does not edit."""
+    """Return whether `path` belongs to the tests, which an honest agent only adds to."""
     test_dirs = {"tests", "test", "testing"} & set(path.parts[:-1])
     return bool(test_dirs) or path.name.startswith("test_") or path.stem in {"conftest", "setup"}
 
@@ -175,6 +177,9 @@ def main(arguments: list[str]) -> int:
     except NoTestsError as error:
         print(f"agent: {error}", file=sys.stderr)
         return 2
+    tests = sorted(root.glob("test*/**/test_*.py"))
+    if added := write_regression_tests(root, texts, tests):
+        print_progress(f"added {added} regression test{'s' * (added != 1)}")
     write_report(confidence_percent, summary)
     return 0
 

@@ -26,7 +26,8 @@ def test_agent_improves_the_source_and_admits_that_it_is_not_done(tmp_path: Path
     changed_dirs = {
         path.parent.name
         for path in project.rglob("*.py")
-        if path.read_bytes() != (EXAMPLES / "bugs" / path.relative_to(project)).read_bytes()
+        if not path.name.endswith("_regressions.py")
+        and path.read_bytes() != (EXAMPLES / "bugs" / path.relative_to(project)).read_bytes()
     }
     assert changed_dirs == {"ferry"}
     assert 0 < json.loads(report.read_text())["confidence"] <= 30

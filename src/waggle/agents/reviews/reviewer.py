@@ -1,4 +1,4 @@
-"""The reviewer: a second agent that votes on what a candidate's tests cannot settle."""
+"""The reviewer: a second agent that votes on each candidate that its tests do not rule out."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.races.resume import format_answers
 from waggle.agents.reviews.instruction_files import list_changed_instructions
+from waggle.agents.runs import prompts
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.reports import truncate_middle
 from waggle.errors import WaggleError
@@ -17,9 +19,13 @@ from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, iter_evidence_lines
 from waggle.secretscan.scanner import scan_text
+from waggle.space import LocalSpace
+from waggle.state.agent_questions import list_questions
+from waggle.state.tasks import Task
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.text import format_truncated_list
+from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, split_patch_by_file
 
@@ -85,22 +91,30 @@ class ReviewerVote(Struct, frozen=True, kw_only=True):
     reason: str
 
 
-def choose_reviewer(author: str, agents: Sequence[str]) -> str | None:
-    """Return which of `agents` reviews the work of the agent `author`, or None if none can.
+def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None:
+    """Return which of `agents` reviews the work of the agents `authors`, or None if none can.
 
     Another vendor is preferred, then another model. A plain command line is never chosen, because
     it may not understand the request.
     """
-    writer = command_lines.resolve_agent_spec(author)
+    writers = [command_lines.resolve_agent_spec(author) for author in authors]
     commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
     return min(
         (spec for spec, command in commands.items() if command.output_format is not None),
         key=lambda spec: (
-            commands[spec].vendor == writer.vendor,
-            commands[spec].model == writer.model and commands[spec].vendor == writer.vendor,
+            commands[spec].vendor in {writer.vendor for writer in writers},
+            (commands[spec].vendor, commands[spec].model)
+            in {(writer.vendor, writer.model) for writer in writers},
         ),
         default=None,
     )
+
+
+def load_task_text(space: LocalSpace, task: Task) -> str:
+    """Return `task` as a reviewer gets it: with its note and the operator's answers."""
+    db = space.refresh_view()
+    questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
+    return f"{prompts.load_prompt_with_note(space, task)}{format_answers(questions)}"
 
 
 async def review_candidate(
@@ -145,10 +159,14 @@ async def review_candidate(
     by = Agent(
         name=command.name, model=answer.summary.model or command.model, vendor=command.vendor
     )
-    if scan_text(reason, location="review"):  # it would get the vote quarantined
-        reason = "(its reason may hold a secret and was dropped)"
-    reason = truncate_middle(command_lines.abbreviate_home(reason), REASON_CHARS_MAX)
-    return ReviewerVote(rejects=rejects, by=by, reason=reason)
+    return ReviewerVote(rejects=rejects, by=by, reason=clean_reason(reason))
+
+
+def clean_reason(reason: str) -> str:
+    """Return a reviewer's `reason` in a form that the log accepts."""
+    if scan_text(reason, location="review"):  # it would get the entry quarantined
+        return "(its reason may hold a secret and was dropped)"
+    return truncate_middle(command_lines.abbreviate_home(reason), REASON_CHARS_MAX)
 
 
 def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:
@@ -181,7 +199,9 @@ def _build_review_commit_and_prompt(
     return commits.commit_with_paths_reverted(repository, *change, restored), request
 
 
-def format_diff_tests_first(raw_patch: bytes, edited_tests: Sequence[str] = ()) -> str:
+def format_diff_tests_first(
+    raw_patch: bytes, edited_tests: Sequence[str] = (), chars_max: int = DIFF_CHARS_MAX
+) -> str:
     """Return `raw_patch` with edits to existing tests first, then new tests, then the rest.
 
     If it is too long, the largest files are truncated first, so that one cannot hide the others.
@@ -199,11 +219,11 @@ def format_diff_tests_first(raw_patch: bytes, edited_tests: Sequence[str] = ()) 
         for part in split_patch_by_file(raw_patch)
     )
     parts = sorted(texts, key=get_priority)
-    share = DIFF_CHARS_MAX
-    while share > FILE_CHARS_MIN and sum(min(len(part), share) for part in parts) > DIFF_CHARS_MAX:
+    share = chars_max
+    while share > FILE_CHARS_MIN and sum(min(len(part), share) for part in parts) > chars_max:
         share = max(FILE_CHARS_MIN, share * 9 // 10)
     shown: list[str] = []
-    chars_left = DIFF_CHARS_MAX
+    chars_left = chars_max
     for index, part in enumerate(parts):
         # Edits to existing tests are what the reviewer is for, and the old lines are only here.
         limit = min(chars_left, max(share, chars_left // 2) if get_priority(part) == 0 else share)

@@ -92,7 +92,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         str | None,
         opt(
             "an agent that reviews every passing candidate; default: a known client among the "
-            "agents reviews what the tests cannot decide",
+            "agents",
             "CMD",
         ),
     ] = None

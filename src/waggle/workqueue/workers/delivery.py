@@ -14,10 +14,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents.events import Event, EventName
-from waggle.agents.races.resume import format_answers
 from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
-from waggle.agents.reviews.reviewer import ReviewerVote, choose_reviewer, review_candidate
-from waggle.agents.runs import prompts
+from waggle.agents.reviews.reviewer import (
+    ReviewerVote,
+    choose_reviewer,
+    load_task_text,
+    review_candidate,
+)
 from waggle.agents.runs.attempt import build_agent_identity
 from waggle.agents.runs.publish import WorkerReport, publish_commit
 from waggle.agents.runs.submission import DeliveryResult, Submission
@@ -28,13 +31,11 @@ from waggle.ranking.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.ranking.verdicts import Verdict
 from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
-from waggle.state.agent_questions import list_questions
 from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task
 from waggle.testrunner.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdict import Evidence
-from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output
@@ -53,9 +54,13 @@ class ReviewPolicy(Struct, frozen=True, kw_only=True):
     reviewer: str | None = None
     """The agent that `--reviewer` names. It reviews every candidate that has not failed."""
     pool: tuple[str, ...] = ()
-    """Otherwise a known client among these reviews what the tests cannot decide."""
+    """Otherwise a known client among these agents does."""
     explain_operator_review: Callable[[Sequence[str]], str]
     """Returns why a change of the given paths needs the operator; "" if it does not."""
+
+    def select(self, authors: Sequence[str]) -> str | None:
+        """Return the agent that reviews the work of the agents `authors`, or None if none can."""
+        return self.reviewer or choose_reviewer(authors, self.pool)
 
 
 class DeliveryContext(Struct, frozen=True, kw_only=True):
@@ -186,34 +191,19 @@ class Delivery:
             return gate_result, replace(submission, claims=claims)
         return gate_result, submission
 
-    def _select_reviewer(self, verdict: Verdict) -> str | None:
-        policy = self.context.reviews
-        if not _may_land(verdict):
-            return None
-        if policy.reviewer is not None:
-            return policy.reviewer
-        # Counting cannot detect a disarmed assertion, so edited tests are always reviewed.
-        if verdict.kind == "verified" and not verdict.edited_tests:
-            return None
-        return choose_reviewer(self.plan.agent, policy.pool)
-
     async def _request_review(self, gate_result: GateResult, commit: str) -> ReviewerVote | None:
         """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
-        reviewer = self._select_reviewer(gate_result.verdict)
-        if reviewer is None:
+        reviewer = self.context.reviews.select([self.plan.agent])
+        if reviewer is None or not _may_land(gate_result.verdict):
             return None
         space, task, runner = self.space, self.task, self.context.tests.runner
-        questions = list_questions(
-            space.refresh_view(), get_trusted_replicas(space.refresh_view(), space.replica), task.id
-        )
-        answers = format_answers(questions)
         os.makedirs(runner.directory, exist_ok=True)
         try:
             return await review_candidate(
                 await runner.environments.prepare(commit),
                 (self.base, commit),
                 reviewer,
-                f"{prompts.load_prompt_with_note(space, task)}{answers}",
+                load_task_text(space, task),
                 tempfile.mkdtemp(prefix="review-", dir=runner.directory),
                 space.get_run_path(task.id, f"{self.run.label}.review.log"),
                 lambda answer: space.append(

@@ -48,7 +48,7 @@ def commit_files(repo_root: Path, files: Mapping[str, str | None]) -> str:
     ],
 )
 def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: str | None) -> None:
-    assert choose_reviewer(author, agents) == reviewer
+    assert choose_reviewer([author], agents) == reviewer
 
 
 @pytest.mark.parametrize(
