@@ -4,6 +4,7 @@ judging            the one function that judges a commit as a candidate for a ta
 hidden_tests       tests that agents cannot see
 judge              asks an agent which of several values is correct
 reviewer           asks an agent whether a candidate solves its task
+pair_review        asks the reviewer which of two candidates is better
 task_changes       separates one task's changes from those of other tasks
 instruction_files  files in a candidate that a reviewer must not obey
 """

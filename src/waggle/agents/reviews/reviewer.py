@@ -150,16 +150,21 @@ async def review_candidate(
     command, process_end = answer.command, answer.process_end
     rejects, reason = parse_rejection_and_reason(answer.final_message)
     if rejects is None or (not rejects and (process_end.exit or process_end.timed_out)):
-        detail = "it ran out of time" if process_end.timed_out else answer.summary.last_message
-        raise WaggleError(
-            "failed",
-            f"{command.name} reached no decision: {detail or 'no output'}",
-            f"Its full output is in {log_path}.",
-        )
+        raise build_no_decision_error(answer, log_path)
     by = Agent(
         name=command.name, model=answer.summary.model or command.model, vendor=command.vendor
     )
     return ReviewerVote(rejects=rejects, by=by, reason=clean_reason(reason))
+
+
+def build_no_decision_error(answer: ClientAnswer, log_path: str) -> WaggleError:
+    """Return the error for a reviewer's `answer` that cannot be used."""
+    detail = "it ran out of time" if answer.process_end.timed_out else answer.summary.last_message
+    return WaggleError(
+        "failed",
+        f"{answer.command.name} reached no decision: {detail or 'no output'}",
+        f"Its full output is in {log_path}.",
+    )
 
 
 def clean_reason(reason: str) -> str:
@@ -231,9 +236,7 @@ def format_diff_tests_first(
             headers = [
                 rest.partition("\n")[0].removeprefix("diff --git ") for rest in parts[index:]
             ]
-            shown.append(
-                f"[Not shown, read them in the directory: {format_truncated_list(headers, 50)}]\n"
-            )
+            shown.append(f"[Not shown: {format_truncated_list(headers, 50)}]\n")
             break
         shown.append(part if len(part) <= limit else f"{part[:limit]}\n[This file is truncated.]\n")
         chars_left -= min(len(part), limit)
