@@ -26,6 +26,9 @@ checkout             builds the commit that a test run checks out
 path_classifier      separates a candidate's work from the test harness
 script_deps          finds the scripts that the test commands depend on
 changes              summarizes what a candidate changes
+file_edits           the files that a commit changes, with their contents
+stray_files          finds the backups, scratch scripts and logs in a change
+agreement            measures how far the source changes of two candidates agree
 file_tree            the files of a commit, read on demand
 command_trace        narrows the scripts and targets to those that are really reached
 mixed_trees          combines the work of one commit with the test harness of another

@@ -142,6 +142,13 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
         """Return whether `path` counts as a candidate's work."""
         return self.classify_path(path) == "work"
 
+    def is_source(self, path: str) -> bool:
+        """Return whether `path` is anything other than a test, documentation or a lock file."""
+        kind = self.classify_path(path)
+        if kind == "test" or posixpath.basename(path).lower() in _LOCK_FILES:
+            return False
+        return kind != "work" or not is_prose(path, self.source_dirs)
+
     def _looks_like_work(self, path: str) -> bool:
         name = posixpath.basename(path).lower()
         suffix = posixpath.splitext(name)[1]

@@ -15,6 +15,11 @@ _DEPENDENCY_DIRS = frozenset(
 _DEPENDENCY_MARKERS = ("pyvenv.cfg", ".dist-info", "conda-meta")
 
 
+def is_build_output(path: str) -> bool:
+    """Return whether `path` is compiled code, judging by its name."""
+    return path.endswith((*COMPILED_SUFFIXES, ".pyc"))
+
+
 def holds_installed_packages(directory: str, entries: list[str]) -> bool:
     """Return whether an untracked `directory` with these `entries` holds other people's code."""
     return os.path.basename(directory) in _DEPENDENCY_DIRS or any(

@@ -1,4 +1,4 @@
-"""Decide whether two versions of a file differ only in comments.
+"""Tell code from comments, and decide whether two versions of a file differ only in comments.
 
 A wrong "yes" would hide a real change, so every doubt is answered with "no": an unknown language,
 a file that does not parse, a comment that a tool obeys, or a construct that the lexer misreads.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import functools
+import hashlib
 import posixpath
 import re
 from collections.abc import Iterator
@@ -81,9 +82,66 @@ _SYNTAXES = {
     ".lua": Syntax("lua"),
     ".css": Syntax("css"),
 }
+_LEXERS = {
+    **dict.fromkeys((*PYTHON_SUFFIXES, ".pyx", ".pxd"), "python"),
+    **dict.fromkeys((".yml", ".yaml"), "yaml"),
+    **dict.fromkeys((".ex", ".exs"), "elixir"),
+    ".toml": "toml", ".cfg": "ini", ".ini": "ini", ".sql": "sql", ".dart": "dart", ".pl": "perl",
+    ".pm": "perl", ".r": "r", ".hs": "haskell", ".zig": "zig", ".tf": "terraform",
+    ".groovy": "groovy", ".html": "html", ".vue": "html", ".svelte": "html", ".scss": "scss",
+}  # fmt: skip
+"""Lexers that are good enough to compare two changes, but not to prove that one is harmless."""
+_CODE_TOKEN = re.compile(r"\w+|\S")
+_STRING_TOKEN = re.compile(r"\w+|[^\r]")
+REDUCED_FILES_CACHED = 32
 _RUST_DOC = re.compile(r"\s*(?://[/!]|/\*[*!])")
 _RUST_EXAMPLE = re.compile(r"```|~~~")
 _RUST_INDENTED_EXAMPLE = re.compile(r"\s*//[/!](?: {4}| ?\t)")
+
+
+CodeLine = tuple[str, ...]
+"""The tokens of one line."""
+
+
+class ReducedCode(Struct, frozen=True):
+    """A file without its comments and layout."""
+
+    lines: tuple[CodeLine, ...]
+    digest: bytes
+    """Equal for files that differ only in comments, or in layout that has no meaning."""
+
+
+@functools.lru_cache(REDUCED_FILES_CACHED)  # the candidates of a task share their base
+def reduce_to_code(path: str, content: bytes, *, may_parse: bool) -> ReducedCode:
+    """Return the code in the file `path`. Unless `may_parse`, each whole line is one token."""
+    if not may_parse:
+        whole_lines = ((line.decode(errors="replace"),) for line in content.splitlines())
+        return ReducedCode(tuple(whole_lines), hashlib.sha256(content).digest())
+    text, suffix = content.decode(errors="replace"), posixpath.splitext(path)[1].lower()
+    syntax = _SYNTAXES.get(suffix) or Syntax(_LEXERS.get(suffix, "text"))
+    rows = _split_code_lines(syntax, text.replace("\r\n", "\n"))
+    lines = tuple(tuple(row) for row in rows if row)
+    program: object = _normalize_python(content) if suffix in PYTHON_SUFFIXES else None
+    if program is None and suffix in _SYNTAXES:
+        program = [token for line in lines for token in line]
+    elif program is None:  # indentation may have a meaning
+        widths = (len(line) - len(line.lstrip()) for line in text.split("\n"))
+        program = [(width, row) for width, row in zip(widths, rows, strict=False) if row]
+    return ReducedCode(lines, hashlib.sha256(ascii(program).encode()).digest())
+
+
+def _split_code_lines(syntax: Syntax, text: str) -> list[list[str]]:
+    """Return the tokens of each line of `text`, with one kind of quotation mark."""
+    rows: list[list[str]] = [[]]
+    for _, kind, value in iterate_tokens(syntax, text):
+        is_code = kind != "comment" or (syntax.directive and re.search(syntax.directive, value))
+        pattern = _STRING_TOKEN if kind == "string" else _CODE_TOKEN
+        for number, part in enumerate(value.replace('"', "'").split("\n")):
+            if number:
+                rows.append([])
+            if is_code:
+                rows[-1] += pattern.findall(part)
+    return rows
 
 
 def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
