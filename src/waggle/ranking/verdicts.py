@@ -52,6 +52,8 @@ class Verdict(Model, frozen=True, kw_only=True):
     """Existing test files that the candidate edits or deletes."""
     added_packages: Names = ()
     """Dependencies that the candidate adds."""
+    stray_files: Names = ()
+    """New files that look like leftovers, such as backups, scratch scripts and logs."""
     test_count_change: Annotated[int, Meta(ge=-(2**31), le=2**31)] | None = None
     """How many more tests run than on the start commit; None if that was not measured."""
     counted_with: Reason = ""
@@ -110,6 +112,7 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
         ("flaky tests", verdict.flaky_tests),
         ("edited test files", verdict.edited_tests),
         ("added packages", verdict.added_packages),
+        ("stray files", verdict.stray_files),
     )
     yield from (
         f"{title}: {_format_stored_names(names, names_max)}" for title, names in groups if names

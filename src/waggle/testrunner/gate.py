@@ -130,6 +130,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         caveats=keep_safe(verdict.caveats),
         edited_tests=keep_safe(verdict.edited_tests),
         added_packages=keep_safe(verdict.added_packages),
+        stray_files=keep_safe(verdict.stray_files),
     )
 
 
@@ -152,9 +153,11 @@ class _GateRuns:
         queued = ChangeSummary()
         if change.code and self.target != self.base:
             queued = self.mixer.summarize_change(self.target, self.base)
+        before, after = self.mixer.get_tree(self.base), self.mixer.get_tree(self.commit)
         return replace(
             self.request.evidence,
             change=change,
+            changed_path_count=len(before.list_changed_paths(after)),
             excuses=self.suite_runner.settings.excuses,
             added_packages=list_added_packages(self.repository, self.base, self.commit),
             missing_setup=self._describe_missing_setup(change),

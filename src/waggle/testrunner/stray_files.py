@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Literal
 
 from waggle.git.locate import Repository
+from waggle.state.tasks import Task
 from waggle.testrunner import checkout
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.build_output import is_build_output
@@ -23,8 +24,13 @@ from waggle.testrunner.path_classifier import (
     is_test_path,
 )
 
-StrayKind = Literal["backup", "scratch", "output", "misplaced"]
-"""A misplaced file is only in an unusual place, which is too little to count against a change."""
+StrayKind = Literal["scratch", "log", "unusual"]
+"""What follows from a stray file:
+
+scratch   a backup or a scratch script; the candidate gets a warning and needs review
+log       the candidate gets a warning
+unusual   compiled, or in an unusual place; often intended, so the verdict only names it
+"""
 
 _SCRIPT_SUFFIXES = tuple(
     suffix
@@ -35,7 +41,7 @@ _SCRIPT_SUFFIXES = tuple(
 """Such a file is unused unless something names it, which is not true of compiled languages."""
 _BACKUP = re.compile(r"(?:\.(?:orig|rej|bak\d*|backup|old|sw[op])|~)$")
 _COPY = re.compile(r"[-_.](?:backup|bak|orig|original|old)(?=\.\w+$)")
-_OUTPUT = re.compile(r"(?:\.(?:log|tmp)|(?:^|/)nohup\.out)$")
+_LOG = re.compile(r"(?:\.(?:log|tmp)|(?:^|/)nohup\.out)$")
 _SCRATCH = re.compile(r"(?i:repro(?:duce|ducer|duction)?|scratch)(?![a-z])")
 _MAYBE_SCRATCH = re.compile(r"(?i:debug|te?mp|verify|(?:check|try)(?=[-_]))(?![a-z])")
 """Words that also name real modules, so they count only at the top level."""
@@ -47,13 +53,19 @@ _USUAL_DIRECTORY = re.compile(
 
 
 def load_stray_files(
-    repository: Repository, base: str, commit: str, task: str
+    repository: Repository, base: str, commit: str, task: Task
 ) -> dict[str, StrayKind]:
-    """Return the stray files that `commit` adds to `base` for a task with the prompt `task`."""
+    """Return the stray files that `commit` adds to `base` for `task`."""
     edits = read_file_edits(repository, base, commit)
     if not any(edit.is_new for edit in edits):
         return {}
-    return find_stray_files(edits, checkout.read_tree_entries(repository, base).keys(), task)
+    base_paths = checkout.read_tree_entries(repository, base).keys()
+    return find_stray_files(edits, base_paths, "\n".join([task.prompt, *task.body.tests]))
+
+
+def list_leftovers(strays: Mapping[str, StrayKind]) -> list[str]:
+    """Return the `strays` that are certain enough to count against a candidate."""
+    return [path for path, kind in strays.items() if kind != "unusual"]
 
 
 def find_stray_files(
@@ -84,7 +96,7 @@ def find_stray_files(
 def _is_referred_to(path: str, kind: StrayKind, names: Collection[str]) -> bool:
     """Return whether `names` include the module or the new directory that `path` stands for."""
     stem = posixpath.basename(path).partition(".")[0]
-    if kind == "output" or _BACKUP.search(path) or stem == "reproduce":  # a word in any bug report
+    if kind == "log" or _BACKUP.search(path) or stem == "reproduce":  # a word in any bug report
         return False
     return stem in names or path.partition("/")[0] in names
 
@@ -107,15 +119,15 @@ class _Layout:
         """Return what kind of leftover the new file `path` looks like, if any."""
         is_test_input = "/" in path and (is_test_path(path) or is_test_data(path))
         original = _BACKUP.sub("", path)
-        if original != path and (original in self.classifier.paths or not is_test_input):
-            return "backup"
-        if _COPY.sub("", path) in self.edited:
-            return "backup"
-        if not is_test_input and (_OUTPUT.search(path) or is_build_output(path)):
-            return None if posixpath.splitext(path)[1] in self.suffixes - {""} else "output"
-        if self._is_named_like_scratch(path):
+        is_backup = original != path and (original in self.classifier.paths or not is_test_input)
+        if is_backup or _COPY.sub("", path) in self.edited or self._is_named_like_scratch(path):
             return "scratch"
-        return "misplaced" if self.edits_nested_source and self._is_misplaced(path) else None
+        if not is_test_input and posixpath.splitext(path)[1] not in self.suffixes:
+            if _LOG.search(path):
+                return "log"
+            if is_build_output(path):
+                return "unusual"
+        return "unusual" if self.edits_nested_source and self._is_misplaced(path) else None
 
     def _is_named_like_scratch(self, path: str) -> bool:
         top, _, rest = path.partition("/")

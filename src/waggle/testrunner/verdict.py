@@ -28,6 +28,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     is_static_check,
 )
 from waggle.testrunner.settings import Excuses
+from waggle.testrunner.stray_files import StrayKind, list_leftovers
 from waggle.testrunner.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -38,7 +39,8 @@ from waggle.testrunner.suite_run import (
     format_command_as_test_name,
 )
 from waggle.testrunner.unrun_tests import list_unrun_edits
-from waggle.utils.text import format_count, format_test_names
+from waggle.utils.text import format_count, format_test_names, format_truncated_list
+from waggle.worktree.commits import to_display_path
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
 """Which code runs with which tests:
@@ -66,6 +68,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     rejection: str = ""
     """Why something other than the visible tests rejects it: a hook, a reviewer, hidden tests."""
     added_packages: tuple[str, ...] = ()
+    changed_path_count: int = 0
+    stray_files: Mapping[str, StrayKind] = {}
     missing_setup: str = ""
     """A sentence that names the changed dependencies that nothing installed."""
     lacks_installer: bool = False
@@ -121,6 +125,7 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _judge_setup,
         _judge_candidate_test_run,
         _fail_if_rejected,
+        _fail_if_only_stray_files,
         _check_fooled_tests,
         _flag_unseen_change,
         _flag_missing_check,
@@ -132,6 +137,7 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _flag_edits_of_tests_that_did_not_run,
         _flag_disarmed_target_tests,
         _flag_outdated_dependencies,
+        _flag_scratch_files,
         _judge_whether_tests_prove_change,
         _flag_repeated_unfinished_work,
     )
@@ -224,6 +230,15 @@ def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> fro
 
 def _fail_if_rejected(evidence: Evidence) -> Verdict | None:
     return _make_verdict("failed", evidence.rejection) if evidence.rejection else None
+
+
+def _fail_if_only_stray_files(evidence: Evidence) -> Verdict | None:
+    leftovers = list_leftovers(evidence.stray_files)
+    if not leftovers or len(leftovers) < evidence.changed_path_count:
+        return None
+    if find_fixed_tests(_get_run(evidence, "base"), _get_run(evidence, "own")):
+        return None  # the tests need them, whatever their names suggest
+    return _make_verdict("failed", f"adds only stray files: {_format_paths(leftovers)}")
 
 
 def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
@@ -346,6 +361,14 @@ def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
     return None
 
 
+def _flag_scratch_files(evidence: Evidence) -> Verdict | None:
+    if paths := [path for path, kind in evidence.stray_files.items() if kind == "scratch"]:
+        return _make_needs_review_verdict(
+            f"adds what looks like backups or scratch files: {_format_paths(paths)}"
+        )
+    return None
+
+
 def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
     if not evidence.change.code:
         return None
@@ -437,6 +460,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
         added_packages=_limit_names(evidence.added_packages, sort=False),
+        stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
         caveats=() if verdict.kind == "failed" else _limit_names(evidence.caveats, sort=False),
         flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
     )
@@ -466,6 +490,10 @@ def _limit_names(names: Iterable[str], *, sort: bool = True) -> tuple[str, ...]:
 
 def _format_names(names: Collection[str]) -> str:
     return format_test_names(sorted(names), NAMES_IN_REASON)
+
+
+def _format_paths(paths: Iterable[str]) -> str:
+    return format_truncated_list(list(map(to_display_path, paths)), NAMES_IN_REASON)
 
 
 def format_failing(names: Collection[str]) -> str:

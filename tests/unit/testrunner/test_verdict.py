@@ -373,3 +373,22 @@ def test_unverified_reason_names_the_test_files_that_did_not_run() -> None:
     both = "+a +test_new.py::b"
     ran, _ = run_gate(Evidence(change=change), base="+a", own=both, old="+a", probe=both)
     assert ran.reason == "no test fails without this change"
+
+
+@pytest.mark.parametrize(
+    ("stray", "path_count", "base", "kind"),
+    [
+        ("scratch", 2, "-a", "needs_review"),
+        ("log", 2, "-a", "verified"),
+        ("unusual", 1, "+a", "unverified"),
+        ("scratch", 1, "+a", "failed"),
+        ("log", 1, "+a", "failed"),
+        ("scratch", 1, "-a", "needs_review"),
+    ],
+)
+def test_stray_files_are_named_and_count_by_kind(
+    stray: str, path_count: int, base: str, kind: str
+) -> None:
+    evidence = Evidence(change=CODE, changed_path_count=path_count, stray_files={"file": stray})
+    verdict, _ = run_gate(evidence, base=base, own="+a")
+    assert (verdict.kind, verdict.stray_files) == (kind, ("file",))

@@ -6,6 +6,7 @@ opens or protects, its baseline), so that no caller can leave something out.
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable
 
@@ -33,6 +34,7 @@ from waggle.testrunner.gate import (
     run_gate,
 )
 from waggle.testrunner.runner import TestRun
+from waggle.testrunner.stray_files import load_stray_files
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence
 from waggle.utils.ids import get_writer_replica
@@ -107,7 +109,8 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
     Raise `environment` if the tests cannot run on this machine.
     """
     space, is_queued = suite.space, origin.queue_target is not None
-    evidence = replace(origin.outcome, required_commands=task.body.tests)
+    strays = await asyncio.to_thread(load_stray_files, space.repository, origin.base, commit, task)
+    evidence = replace(origin.outcome, required_commands=task.body.tests, stray_files=strays)
     visible = hidden = CheckRuns()
     if suite.commands and not is_queued:
         old, visible = await run_base_tests(suite, task, commit, origin)

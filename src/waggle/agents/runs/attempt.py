@@ -457,7 +457,7 @@ class AttemptRunner:
         ):
             flags.append(f"larger than {self.options.chain_bytes_max} bytes")
         flags += [f"does not include {description}" for description in self.uncaptured]
-        flags += iter_change_warnings(self.space.repository, self.base, commit)
+        flags += iter_change_warnings(self.space.repository, self.base, commit, self.task)
         if self.run_context.brokers.has_seen_candidates(self.run):
             flags.append("the agent saw other candidates")
         if self.run_context.test_env.sandbox.fallback_reason:

@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from waggle.git.locate import Repository
+from waggle.state.tasks import Task
 from waggle.testrunner.checkout import count_removed_test_files
+from waggle.testrunner.stray_files import list_leftovers, load_stray_files
 from waggle.utils.text import format_count, format_truncated_list
 from waggle.worktree import capture, commits
 
 
-def iter_change_warnings(repository: Repository, base: str, commit: str) -> Iterator[str]:
-    """Yield the warnings about the change from `base` to `commit`."""
+def iter_change_warnings(
+    repository: Repository, base: str, commit: str, task: Task
+) -> Iterator[str]:
+    """Yield the warnings about the change from `base` to `commit`, made for `task`."""
     if local_lfs_files := capture.list_changed_lfs_files(repository, base, commit):
         yield (
             "has Git LFS files that other devices get once this one syncs: "
@@ -19,6 +23,8 @@ def iter_change_warnings(repository: Repository, base: str, commit: str) -> Iter
         )
     if removed_count := count_removed_test_files(repository, base, commit):
         yield f"removes {format_count(removed_count, 'test file')}"
+    if leftovers := list_leftovers(load_stray_files(repository, base, commit, task)):
+        yield f"adds stray files: {format_paths(leftovers)}"
 
 
 def format_paths(paths: Iterable[str]) -> str:

@@ -23,6 +23,7 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         f"Run the tests with {commands}." if tests else "",
         "If you change behavior, add a test that fails without your change.",
         "Edits to existing tests will be reviewed. Make them only if the task requires it.",
+        "Before you finish, delete the scratch scripts, backups and logs that you created.",
         f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
         f" by the commit message for your change. {commit_rules}".strip(),
         (
