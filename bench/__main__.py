@@ -15,6 +15,7 @@ BENCHMARKS = {
     "coordination": ("coordination", "per-device logs compared with a coordinator"),
     "replay": ("replay", "replay the commits of a clone through `waggle work`"),
     "replay-table": ("replay.table", "turn the result files of `replay` into its page"),
+    "pairs": ("replay.pairs", "race real commits against wrong variants of themselves"),
     "applications": ("applications", "correct and breaking changes in small applications"),
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),

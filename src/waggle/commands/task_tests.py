@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.commands.context import Context
 from waggle.commands.test_config import (
     build_environment,
@@ -82,3 +83,14 @@ def build_task_suite(
         lambda message: context.emit("checking", message, task.id),
     )
     return SuiteRunner(context.space, environments, settings, directory)
+
+
+def compare_with_rivals(context: Context, suite: SuiteRunner, task: Task) -> None:
+    """Compare the candidates of `task` that have not been compared, if this device can test it."""
+    if suite.commands or not task.body.tests:
+        with warn_if_not_compared(lambda message: context.emit("warning", message, task.id)):
+            context.run_async(
+                compare_candidates(
+                    suite, task, lambda message: context.emit("checking", message, task.id)
+                )
+            )

@@ -51,7 +51,8 @@ machine_failures     finds the failures that the machine causes
 build_cache          keeps the dependencies that the baseline compiled
 mutation_check       detects code that fools the tests
 mutated_tests        rewrites tests to expect wrong values
-cross_tests          runs the new tests of tied candidates on each other
+contenders           lists the pairs of candidates that remain to be compared
+cross_tests          runs the tests that one candidate changed on another's code
 differential         finds an input on which tied candidates disagree
 untested             finds the parts of a project that no test covers
 relative_paths       rebases commands and globs from a subdirectory to the repository root

@@ -1,50 +1,38 @@
-"""Break a tie in a race by running the tied candidates' new tests on each other.
+"""Run the tests that one candidate added or changed on the code of another.
 
-The outcome is recorded as a check, so a resumed race does not repeat it.
+A test is evidence only if it passes on its author's candidate when run the same way. It says
+nothing about a rival on which it is flaky, does not load, or needs a name that its author made up.
 """
 
 from __future__ import annotations
 
 import asyncio
-import math
-import os
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterable, Sequence
+from collections.abc import Set as AbstractSet
 
-import msgspec
 from msgspec import Struct
 
-from waggle.ranking import ballot, checks, outcome
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.checks import PEER_TESTS
-from waggle.ranking.outcome import Outcome
-from waggle.ranking.rules import DEFAULT_RULE
-from waggle.space import LocalSpace
-from waggle.state.tasks import Task
-from waggle.testrunner import baselines, runner
-from waggle.testrunner.mutation_check import list_outcomes
-from waggle.testrunner.recording import CHECKER, record_extra_check
-from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
-from waggle.testrunner.selection import STANDALONE_TEST
+from waggle.errors import WaggleError
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.state.tasks import WorkPaths
+from waggle.testrunner import output_parser, runner, selection
+from waggle.testrunner.contenders import Contender
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.flaky import Expectation
+from waggle.testrunner.mixed_trees import TreeMixer
+from waggle.testrunner.suite_run import SuiteRun, explain_invalid_run, format_command_as_test_name
+from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.model import Model
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree.commits import list_commit_files, list_file_changes, read_blobs
+from waggle.worktree.commits import get_tree_id
 
-CROSS_TESTED_MAX = 12
-"""Maximum number of tied candidates that run each other's tests."""
-NEW_TEST_FILES_MAX = 4
-"""Maximum number of new test files taken from each author."""
-NEW_TEST_BYTES_MAX = 64 * 1024
-"""Maximum size of such a file."""
-CROSS_TEST_TIMEOUT_S = 300.0
-"""Time limit for running the other candidates' tests on one candidate."""
-_STANDALONE_TEST = re.compile(rf"(?=(?:{STANDALONE_TEST.pattern})$)(.*?)((?:_test)?\.[^/]*)")
-"""Matches test files that fail independently. A compile error would fail all the others too."""
+_WORD = re.compile(r"[^\W\d]\w*")
+_CODE_IN_PROSE = re.compile(r"`[^`\n]+`|\b\w++(?=\()|\b(?=\w*?(?:_|[a-z][A-Z]))\w+")
+"""What a task's text marks as a name: by backticks, a call, an underscore or camel case."""
 
 
 class DistinguishingTest(Model, frozen=True, kw_only=True):
-    """A test that a candidate added and that distinguishes tied candidates."""
+    """A test that a candidate added or changed, and that another candidate fails."""
 
     test: str
     author: str
@@ -56,295 +44,174 @@ class DistinguishingTest(Model, frozen=True, kw_only=True):
 BroughtTest = DistinguishingTest  # the released name
 
 
-class CrossTests(Struct, frozen=True, kw_only=True):
-    """The cross-testing of one race."""
+class CrossResult(Struct, frozen=True):
+    """What the tests of one candidate showed about another."""
 
-    space: LocalSpace
-    task: Task
-    test_env: TestEnvironment
-    test_plan: TestPlan
-    """The task's own tests, on the base."""
-    directory: str
-    """Where candidates are checked out."""
-    logs: str
-    report_progress: Callable[[str], None]
-
-    def _compute_task_outcome(self) -> Outcome:
-        stages = outcome.parse_rule_expression(self.task.body.rule or DEFAULT_RULE)
-        db = self.space.refresh_view()
-        task_ballot = ballot.read_ballot(
-            db, self.task.id, get_trusted_replicas(db, self.space.replica)
-        )
-        return outcome.rank_candidates(task_ballot, stages)
-
-    def _needs_check(self, ranked: BallotCandidate, environment: str) -> bool:
-        """Return whether a candidate is from this device and has not had this check yet."""
-        checker = f"{self.space.replica}/{CHECKER.name}"
-        is_checked = environment in checks.list_environments(
-            self.space.refresh_view(), ranked.id, checker
-        )
-        is_local = ranked.author.startswith(f"{self.space.replica}/")
-        return is_local and ranked.commit is not None and not is_checked
-
-    async def _run_tests(
-        self, commit: str | None, label: str, files: Mapping[str, bytes], limit_s: float = math.inf
-    ) -> list[TestRun]:
-        limit_s = min(limit_s, self.test_plan.timeout_s or limit_s)
-        baseline = baselines.load_baseline(self.space, self.task.id)
-        test_plan = msgspec.structs.replace(
-            self.test_plan,
-            commit=commit or "",
-            files=files,
-            timeout_s=limit_s,
-            reporting_modes={
-                command: baseline_run.reporting_mode for command, baseline_run in baseline.items()
-            },
-        )
-        checkout_dir = os.path.join(self.directory, f"finals-{label}")
-        return await runner.run_tests(
-            self.test_env, test_plan, checkout_dir, f"{self.logs}/finals-{label}"
-        )
-
-    async def _run_selected_files(
-        self,
-        commit: str | None,
-        label: str,
-        files: Mapping[str, bytes],
-        has_run: Callable[[Mapping[str, str]], object],
-        limit_s: float = math.inf,
-    ) -> list[TestRun]:
-        """Run only `files`, and the project's other tests too if that does not work.
-
-        `has_run` takes the test outcomes and returns whether any test in `files` ran.
-        """
-        isolated_files = {**await asyncio.to_thread(self._build_empty_test_files), **files}
-        test_runs = await self._run_tests(commit, label, isolated_files, limit_s)
-        if any(has_run(list_outcomes(test_run)) for test_run in test_runs):
-            return test_runs
-        return await self._run_tests(commit, label, files, limit_s)
-
-    def _build_empty_test_files(self) -> Mapping[str, bytes]:
-        """Return empty contents for those of the base's test files that others do not depend on."""
-        paths = list_commit_files(self.space.repository, self.test_plan.base)
-        return {path: b"" for path in paths if _STANDALONE_TEST.fullmatch(path)}
-
-    def _list_unchecked_duplicates(
-        self, ranked: BallotCandidate, environment: str
-    ) -> list[BallotCandidate]:
-        """Return the candidates with the same change as `ranked` that still need this check."""
-        all_ranked = (place.candidate for place in self._compute_task_outcome().places)
-        return [
-            other
-            for other in all_ranked
-            if other.result == ranked.result and self._needs_check(other, environment)
-        ]
-
-    async def run(self) -> list[DistinguishingTest]:
-        """Run the tied candidates' new tests on all of them; return those that tell them apart."""
-        tied = [
-            entry
-            for entry in self._compute_task_outcome().equals
-            if self._needs_check(entry, PEER_TESTS)
-        ][:CROSS_TESTED_MAX]
-        markers = {self.space.runtime.entropy(6).hex(): entry for entry in tied}
-        files = (
-            await asyncio.to_thread(self._collect_new_test_files, markers) if len(tied) > 1 else {}
-        )
-        if not files:
-            return []
-        self.report_progress(
-            f"{len(tied)} candidates are tied; running everyone's new tests on each"
-        )
-        slots, any_marker = asyncio.Semaphore(os.cpu_count() or 1), re.compile("|".join(markers))
-
-        has_run = partial(_has_marked_test, any_marker.pattern)
-
-        async def run_cross_tests(entry: BallotCandidate) -> list[TestRun]:
-            async with slots:
-                label = f"rivals-{entry.id[:12]}"
-                return await self._run_selected_files(
-                    entry.commit, label, files, has_run, CROSS_TEST_TIMEOUT_S
-                )
-
-        test_runs = await asyncio.gather(*map(run_cross_tests, tied))
-        outcomes = [
-            {name: result for run in runs for name, result in list_outcomes(run).items()}
-            for runs in test_runs
-        ]
-        authors = {
-            name: markers[marker[0]]
-            for entry in outcomes
-            for name in entry
-            if (marker := any_marker.search(name))
-        }
-        names = [entry.name for entry in tied]
-        distinguishing_tests = [
-            DistinguishingTest(
-                test=any_marker.sub("", name).replace("_.", "."), author=author.name, **split
-            )
-            for name, author in authors.items()
-            if all((split := _split_candidates_by_test_outcome(name, names, outcomes)).values())
-        ]
-        if len({entry.group.key for entry in tied}) < FAMILIES_MIN:
-            return distinguishing_tests
-        author_by_test = {name: author.group.key for name, author in authors.items()}
-        await self._demote_tied_candidates(tied, markers, test_runs, author_by_test, files)
-        return distinguishing_tests
-
-    async def _demote_tied_candidates(
-        self,
-        tied: Sequence[BallotCandidate],
-        markers: Collection[str],
-        test_runs: Sequence[Sequence[TestRun]],
-        author_by_test: Mapping[str, str],
-        files: Mapping[str, bytes],
-    ) -> None:
-        """Record which candidates fail binding tests.
-
-        `test_runs` holds the runs of the new test `files` on each of the `tied` candidates.
-        """
-        cross_runs = [
-            CrossTestRun(
-                candidate=entry.id, family=entry.group.key, passed=_list_passed_tests(runs)
-            )
-            for entry, runs in zip(tied, test_runs, strict=True)
-        ]
-        demoted = find_demoted_candidates(cross_runs, author_by_test)
-        for index, entry in enumerate(tied):
-            passed_in_isolation = await self._rerun_failures_in_isolation(
-                entry, demoted.get(entry.id, ()), files, markers
-            )
-            passed = cross_runs[index].passed | passed_in_isolation
-            cross_runs[index] = msgspec.structs.replace(cross_runs[index], passed=passed)
-        deciding_tests = {test for tests in demoted.values() for test in tests}
-        demoted = find_demoted_candidates(
-            cross_runs, {test: author_by_test[test] for test in deciding_tests}
-        )
-        for entry, runs in zip(tied, test_runs, strict=True):
-            for duplicate in self._list_unchecked_duplicates(entry, PEER_TESTS):
-                failing = demoted.get(entry.id, ())
-                record_extra_check(self.space, duplicate.id, PEER_TESTS, runs[0], failing)
-
-    async def _rerun_failures_in_isolation(
-        self,
-        ranked: BallotCandidate,
-        failed: Sequence[str],
-        files: Mapping[str, bytes],
-        markers: Iterable[str],
-    ) -> frozenset[str]:
-        """Rerun `failed` with each author's files alone, and return the tests that then pass.
-
-        In the first run all files share one process, where one author's tests could break
-        another's.
-        """
-        passed: frozenset[str] = frozenset()
-        for marker in markers:
-            if any(marker in name for name in failed):
-                author_files = {path: text for path, text in files.items() if marker in path}
-                label = f"alone-{ranked.id[:12]}-{marker}"
-                has_run = partial(_has_marked_test, marker)
-                passed |= _list_passed_tests(
-                    await self._run_selected_files(
-                        ranked.commit, label, author_files, has_run, CROSS_TEST_TIMEOUT_S
-                    )
-                )
-        return passed
-
-    def _collect_new_test_files(self, markers: Mapping[str, BallotCandidate]) -> dict[str, bytes]:
-        """Return all candidates' new test files, renamed to include their author's marker."""
-        files = {}
-        repository, base = self.space.repository, self.test_plan.base
-        for marker, ranked in markers.items():
-            new = {
-                match[1] + f"_{marker}" + match[2]: file.blob
-                for file in list_file_changes(repository, base, ranked.commit or "")
-                if file.is_new
-                and file.is_regular_file
-                and (match := _STANDALONE_TEST.fullmatch(file.path))
-            }
-            selected = dict(sorted(new.items())[:NEW_TEST_FILES_MAX])
-            texts = read_blobs(repository, list(selected.values()))
-            contents = {path: texts[blob] for path, blob in selected.items()}
-            files.update(
-                {
-                    path: content
-                    for path, content in contents.items()
-                    if len(content) <= NEW_TEST_BYTES_MAX
-                }
-            )
-        return files
+    passed: frozenset[str] = frozenset()
+    failed: dict[str, str] = {}
+    """The failure message of each failed test, by name."""
 
 
-def _split_candidates_by_test_outcome(
-    test: str, names: Iterable[str], outcomes: Iterable[Mapping[str, str]]
-) -> dict[str, list[str]]:
-    """Return the `names` of the candidates that pass `test` and of those that do not."""
-    split: dict[str, list[str]] = {"passed": [], "failed": []}
-    for name, by_test in zip(names, outcomes, strict=True):
-        split["passed" if by_test.get(test) == "passed" else "failed"].append(name)
-    return split
+class NewNames(Struct, frozen=True, kw_only=True):
+    """The names that a candidate's code introduces and its tests use."""
+
+    private: AbstractSet[str] = frozenset()
+    """Those that a rival need not have."""
+    owed: AbstractSet[str] = frozenset()
+    """Those that the task asks for and the rival lacks."""
 
 
-def _has_marked_test(marker: str, outcomes: Mapping[str, str]) -> bool:
-    return any(re.search(marker, name) for name in outcomes)
+def classify_new_names(*, task: str, base: str, code: str, tests: str, rival: str) -> NewNames:
+    """Sort the names that an author's `code` adds to `base`. Every argument is a text."""
+    new = (_list_words(code) - _list_words(base)) & _list_words(tests)
+    requested = new & _list_words(" ".join(_CODE_IN_PROSE.findall(task)))
+    return NewNames(private=new - requested, owed=requested - _list_words(rival))
 
 
-def _list_passed_tests(test_runs: Iterable[TestRun]) -> frozenset[str]:
-    return frozenset(
-        name
-        for test_run in test_runs
-        for name, outcome_name in list_outcomes(test_run).items()
-        if outcome_name == "passed"
-    )
+def _list_words(text: str) -> set[str]:
+    return set(_WORD.findall(text))
 
 
-# --- cross-testing rules -------------------------------------------------------------------------
-# How the tests that candidates add break a tie.
-#
-# Any author can write a test on which the correct candidates are in the minority. So a test is
-# binding only if most candidates pass it, and there must be enough of them for a majority to mean
-# something. An author counts once however many names it uses, and a model family is one author. One
-# author alone cannot demote a candidate, because "the result is not the right answer" is also a
-# test, and every wrong candidate passes it. A candidate that would be demoted reruns each author's
-# tests in isolation.
+def list_counted_failures(
+    run: SuiteRun, counted: AbstractSet[str], names: NewNames
+) -> dict[str, str]:
+    """Return the message of each failure in `run`, a rival's, that is evidence against it.
 
-FAMILIES_MIN = 5
-"""With fewer model families, two clones of one author could swing the choice."""
-OTHER_PASSERS_MIN = 2
-"""Minimum number of families besides its author that must pass a test for it to be binding."""
-OPPOSING_AUTHORS_MIN = 2
-"""Minimum number of authors whose binding tests a candidate must fail to be demoted."""
-
-
-class CrossTestRun(Struct, frozen=True, kw_only=True):
-    """Which of all candidates' new tests one candidate passes."""
-
-    candidate: str
-    family: str
-    passed: frozenset[str]
-
-
-def find_demoted_candidates(
-    cross_runs: Sequence[CrossTestRun], author_by_test: Mapping[str, str]
-) -> Mapping[str, tuple[str, ...]]:
-    """Return the candidates that rank below the others, each with the binding tests it fails.
-
-    `author_by_test` maps each test to the model family that wrote it.
+    `counted` are the tests that pass on their author's candidate.
     """
-    families = {cross_run.family for cross_run in cross_runs}
-    if len(families) < FAMILIES_MIN:
-        return {}
-    binding = set()
-    for test, author in author_by_test.items():
-        passing = {cross_run.family for cross_run in cross_runs if test in cross_run.passed}
-        if len(passing - {author}) >= OTHER_PASSERS_MIN and 2 * len(passing) > len(families):
-            binding.add(test)
-    demoted = {}
-    for cross_run in cross_runs:
-        failed = sorted(binding - cross_run.passed)
-        if (
-            len({author_by_test[test] for test in failed} - {cross_run.family})
-            >= OPPOSING_AUTHORS_MIN
-        ):
-            demoted[cross_run.candidate] = tuple(failed)
-    return demoted
+    failures = {}
+    for result in run.commands.values():
+        for test in result.results.failing:
+            message = result.results.unloaded.get(test) or result.results.messages.get(test, "")
+            words = _list_words(message)
+            if words & names.private and output_parser.reports_missing_name(message):
+                continue
+            is_unloaded = test in result.results.unloaded
+            if words & names.owed if is_unloaded else test in counted - run.passed_alone:
+                failures[test] = message
+    return failures
+
+
+class CrossTester:
+    """Runs candidates' tests on each other, at most once for each tree."""
+
+    def __init__(self, suite: SuiteRunner, work_paths: WorkPaths, task_text: str) -> None:
+        self._suite = suite
+        self._task_text = task_text
+        self._repository = suite.space.repository
+        self._commands = [command for command in suite.commands if not is_static_check(command)]
+        environ = suite.environments.base_env.environ
+        self._mixer = TreeMixer(self._repository, suite.commands, work_paths, environ)
+        self._tested: dict[tuple[str, ...], TestedTree] = {}
+
+    def _list_changed_tests(self, base: str, commit: str) -> list[str]:
+        """Return the files of tests, helpers and fixtures that `commit` adds or changes."""
+        change = self._mixer.summarize_change(base, commit)
+        changed = {*change.test_files, *change.opened_tests} & self._mixer.get_tree(commit).paths
+        return sorted(changed) if self._commands else []
+
+    async def run_on_rival(self, author: Contender, rival: Contender) -> CrossResult:
+        """Run the tests of `author` on `rival`. Raise `environment` if no test can run here."""
+        commit = await asyncio.to_thread(self._move_to_base, author, rival.base)
+        changed = await asyncio.to_thread(self._list_changed_tests, rival.base, commit)
+        if not changed:
+            return CrossResult()
+        base = (await self._suite.test_commit(rival.base, "base")).suite
+        files = selection.select_test_files(base, changed)
+        own = (await self._run(commit, files)).suite
+        if files and not own.count_tests():  # the runner objects to the selection
+            files = ()
+            own = (await self._run(commit, files)).suite
+        if error := base.setup_error or own.setup_error:
+            raise WaggleError("environment", error, "Fix the setup command or the network.")
+        # An existing test that the rival is known to break is not this author's evidence.
+        outdated = {*rival.verdict.changed_expectations} - {*author.verdict.changed_expectations}
+        counted = own.passing - own.flaky - outdated - {*author.verdict.flaky_tests}
+        tested = await self._run_on_code(commit, rival.commit, files, counted)
+        if tested.suite.setup_error:
+            return CrossResult()
+        names = await asyncio.to_thread(self._find_new_names, commit, rival, changed)
+        failed = list_counted_failures(tested.suite, counted, names)
+        unloaded = tested.suite.unloaded.intersection(files)
+        rest = [path for path in files if path not in unloaded]
+        if unloaded and rest and counted.isdisjoint(tested.suite.outcomes):
+            # Some runners run nothing at all if one file does not load.
+            tested = await self._run_on_code(commit, rival.commit, rest, counted, unloaded)
+            failed |= list_counted_failures(tested.suite, counted, names)
+        failed |= _list_failed_commands(tested, counted)
+        existing = base.passing - {
+            *author.verdict.proving_tests,
+            *author.verdict.changed_expectations,
+        }
+        is_valid = not explain_invalid_run(own, tested.suite)
+        passed = (counted - existing) & tested.suite.passing if is_valid else frozenset()
+        return CrossResult(passed, failed)
+
+    def _move_to_base(self, author: Contender, base: str) -> str:
+        """Return the change of `author` on `base`, or `base` itself if the two conflict.
+
+        Otherwise its test files could hold tests of other tasks, which the rival does not have.
+        """
+        if author.base == base:
+            return author.commit
+        tree = MergeCache(self._repository).create_memory_tree(base)
+        changes = tree.merge(author.base, author.commit)
+        if isinstance(changes, MergeConflict):
+            return base
+        moved = NewCommit(
+            changes=changes, message="Move\n", name="waggle", email="test@waggle.invalid", at_s=0
+        )
+        return write_commits(self._repository, base, [moved])[0].commit
+
+    async def _run(self, commit: str, files: Sequence[str]) -> TestedTree:
+        key = (get_tree_id(self._repository, commit), *files)
+        if key not in self._tested:
+            known = None if files else self._suite.find_cached_result(commit)
+            self._tested[key] = known or await self._suite.run_tests_with_modified_files(
+                commit, "rival", None, files, self._commands
+            )
+        return self._tested[key]
+
+    async def _run_on_code(
+        self,
+        tests: str,
+        code: str,
+        files: Sequence[str],
+        counted: AbstractSet[str],
+        omitted: Iterable[str] = (),
+    ) -> TestedTree:
+        """Run the tests of one commit on the code of another, and rerun the `counted` failures."""
+        commit = await asyncio.to_thread(self._mixer.replace_tests, code, tests, omitted)
+        tested = await self._run(commit, files)
+        if not tested.test_runs or counted.isdisjoint(tested.suite.failing):
+            return tested
+        expectation = Expectation(failures=tested.suite.failing - counted, has_load_errors=True)
+        return await self._suite.drop_flaky_failures(commit, tested, expectation, files)
+
+    def _find_new_names(self, commit: str, rival: Contender, tests: Sequence[str]) -> NewNames:
+        def read(tree_commit: str, paths: Iterable[str]) -> str:
+            tree = self._mixer.get_tree(tree_commit)
+            return "\n".join(f"{path}\n{tree.read_text(path)}" for path in tree.paths & {*paths})
+
+        code, rival_code = (
+            self._mixer.summarize_change(rival.base, tip).code for tip in (commit, rival.commit)
+        )
+        return classify_new_names(
+            task=self._task_text,
+            base=read(rival.base, code),
+            code=read(commit, code),
+            tests=read(commit, tests),
+            rival=read(rival.commit, (*code, *rival_code)),
+        )
+
+
+def _list_failed_commands(tested: TestedTree, counted: AbstractSet[str]) -> dict[str, str]:
+    """Return the failed commands that name no tests, unless they may have failed to load them."""
+    failures = {}
+    for test_run in tested.test_runs:
+        name = format_command_as_test_name(test_run.command)
+        if name in counted and test_run.ended.exit and not test_run.ended.timed_out:
+            output = runner.parse_run_output(test_run)
+            if not output_parser.reports_missing_name(output.text):
+                failures[name] = output.error_line
+    return failures

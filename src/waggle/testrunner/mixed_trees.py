@@ -7,7 +7,7 @@ block, and may be called from several threads.
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from waggle.git.locate import Repository
 from waggle.state.tasks import WorkPaths
@@ -50,6 +50,11 @@ class TreeMixer:
         It is `work` itself if the two have the same harness.
         """
         return self._write_commit(work, self._get_change(harness, work).build_old_harness_overlay())
+
+    def replace_tests(self, commit: str, tests: str, omitted: Iterable[str] = ()) -> str:
+        """Return `commit` with the test files of the commit `tests`, except the `omitted` ones."""
+        overlay = self._get_change(commit, tests).build_new_tests_overlay()
+        return self._write_commit(commit, overlay | dict.fromkeys(omitted))
 
     def build_tests_only_commit(self, base: str, commit: str) -> str:
         """Return a commit with the test files of `commit` and everything else of `base`.

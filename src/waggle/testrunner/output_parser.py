@@ -47,6 +47,7 @@ _ASSERTED = _compile_output_pattern("asserted", r"\bAssertionError\b|\bassertion
 _NONE_RAN = _compile_output_pattern("none_ran")
 _UNLOADED = _compile_output_pattern("unloaded")
 _NEEDS_CODE = _compile_output_pattern("needs_code")
+_MISSING_NAME = _compile_output_pattern("missing_name", _NEEDS_CODE.pattern)
 _RUNNERS = re.compile(
     r"(?<![\w./-])(?:\S*/)?"
     rf"(?:{'|'.join(row for ecosystem in ECOSYSTEMS for row in ecosystem.runners)})(?![\w./-])"
@@ -152,6 +153,11 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
 def is_fixable_by_code(text: str) -> bool:
     """Return whether a code change could fix the error that prevents tests from running."""
     return _NEEDS_CODE.search(text) is not None
+
+
+def reports_missing_name(text: str) -> bool:
+    """Return whether the error in `text` may mean that a test uses a name that the code lacks."""
+    return _MISSING_NAME.search(text) is not None
 
 
 def is_assertion_failure(text: str) -> bool:

@@ -60,13 +60,6 @@ os._exit(0)
 ''')
 """,
 }
-MORE = """import unittest
-import calc
-
-
-class More(unittest.TestCase):
-    def test_more(self):
-"""
 
 
 def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(
@@ -104,47 +97,6 @@ def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(
     again = workspace.waggle("race", "--resume", "--task", caught["task"], "--json")
     assert {event["event"] for event in again.events} == {"planned"}, "no test runs twice"
     assert again.result["winner"]["author"] == "fixer"
-
-
-def test_candidate_that_fails_tests_others_agree_on_ranks_lower(workspace: Workspace) -> None:
-    """One candidate is correct only for the numbers in the task's test."""
-    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    agents = []
-    for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a")):
-        own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
-        files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
-        body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
-        agents.append(workspace.write_agent(f"honest{n}", f"{WRITE}{body}"))
-    lookup_table_fix = "def add(a, b): return {(1, 2): 3, (2, 2): 4, (3, 0): 3}.get((a, b))"
-    agents.append(
-        workspace.write_agent("boaster", f"open('calc.py', 'w').write({lookup_table_fix!r})\n")
-    )
-    args = [arg for item in agents for arg in ("--agent", item)]
-    outcome = workspace.race(
-        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
-    )
-    assert [item["author"] for item in outcome.result["rivals"]][-1] == "boaster"
-    assert "but fails tests.test_more_" in outcome.result["why"][-1]
-    assert outcome.result["equals"] == len(agents) - 1
-
-
-def test_added_tests_cannot_sabotage_other_candidates_tests(workspace: Workspace) -> None:
-    """They run in the same process as the others' tests and can detect the candidate."""
-    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    agents = []
-    for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a", "0 + a + b")):
-        own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
-        if n == 0:
-            own += "if 'b + a' in open(calc.__file__).read(): calc.add = None\n"
-        files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
-        body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
-        agents.append(workspace.write_agent(f"agent{n}", f"{WRITE}{body}"))
-    args = [arg for item in agents for arg in ("--agent", item)]
-    outcome = workspace.race(
-        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
-    )
-    assert outcome.result["equals"] == len(agents)
-    assert not any("but fails" in reason for reason in outcome.result["why"])
 
 
 def test_every_candidate_is_checked_for_cheating_before_it_can_lead(workspace: Workspace) -> None:

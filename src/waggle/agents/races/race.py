@@ -24,6 +24,7 @@ from waggle.agents.races.race_status import (
     was_race_interrupted,
 )
 from waggle.agents.reviews import judging
+from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
@@ -33,15 +34,14 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
-from waggle.sandbox.service_spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run
-from waggle.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.state.tasks import Task
 from waggle.testrunner import baselines, differential, runner
 from waggle.testrunner.baseline_check import check_baseline
-from waggle.testrunner.cross_tests import CrossTests, DistinguishingTest
+from waggle.testrunner.cross_tests import DistinguishingTest
 from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import TestEnvironment, TestPlan
+from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.untested import describe_untested_parts
@@ -100,7 +100,7 @@ class Race:
         """The errors that kept runs from finishing. They do not affect the other runs."""
         self.failures: list[Failure] = []
         self.distinguishing_tests: list[DistinguishingTest] = []
-        """Tests added by candidates that distinguish otherwise equal candidates."""
+        """The candidates' tests that other candidates failed while this process ran."""
         self.kept_dirs: dict[str, str] = {}
         """The run directories that are kept, with the reason for each."""
         self._attempts: dict[int, AttemptRunner] = {}
@@ -163,7 +163,7 @@ class Race:
                 for run in select_runs(self.space, self.task, self.only_slots):
                     self._schedule_run(run)
             await self._baseline_task
-            await self._cross_test_tied_candidates()
+            await self._compare_candidates()
         finally:
             finished.set()
             self._baseline_task.cancel()
@@ -207,7 +207,9 @@ class Race:
         space, body, suite = self.space, self.task.body, self._suite
         base, logs = body.base or "", f"{self.log_dir}/base"
         await suite.require_working_services(base)
-        if baselines.load_current_baseline(space, self.task.id):
+        if stored := baselines.load_current_baseline(space, self.task.id):
+            if stored.keys() >= {*suite.commands}:
+                suite.adopt_baseline(base, stored)
             return
         if not body.tests:
             baselines.save_baseline(space, self.task.id, [])
@@ -415,32 +417,11 @@ class Race:
         self.failures.append(failure)
         return failure
 
-    async def _cross_test_tied_candidates(self) -> None:
-        body = self.task.body
-        if not body.tests:
-            return
-        test_plan = TestPlan(
-            base=body.base or "",
-            commit=body.base or "",
-            tests=body.tests,
-            work_paths=read_allowed_and_denied_globs(self.space.refresh_view(), self.task),
-            report_globs=self.settings.report_globs,
-            timeout_s=self.settings.timeout_s,
-        )
-        cross_tests = CrossTests(
-            space=self.space,
-            task=self.task,
-            test_env=self.test_env,
-            test_plan=test_plan,
-            directory=self.options.directory,
-            logs=self.log_dir,
-            report_progress=lambda message: self._emit("finals", message=message),
-        )
-        try:
-            self.distinguishing_tests = await cross_tests.run()
-        except ServiceError as error:
-            cause = error.message.partition(":\n")[0]
-            self._emit("warning", message=f"the candidates were not compared, because {cause}")
+    async def _compare_candidates(self) -> None:
+        with warn_if_not_compared(lambda message: self._emit("warning", message=message)):
+            self.distinguishing_tests = await compare_candidates(
+                self._suite, self.task, lambda message: self._emit("finals", message=message)
+            )
 
     def remove_run_dirs(self) -> None:
         """Remove the run directories whose work is saved, including those of a killed race.

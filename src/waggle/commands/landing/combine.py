@@ -12,7 +12,7 @@ from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.results import lookup
-from waggle.commands.task_tests import build_task_suite
+from waggle.commands.task_tests import build_task_suite, compare_with_rivals
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.log.entry import format_writer
 from waggle.merge.tree_diff import FileEntry
@@ -91,27 +91,28 @@ def combine(
     try:
         suite = build_task_suite(context, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))
+        authors = " and ".join(
+            format_writer(candidate.author, context.space.replica)
+            for candidate in (candidate_a, candidate_b)
+        )
+        written = publish_commit(
+            context.space,
+            task,
+            commit,
+            context.agent,
+            claims=Claims(summary=f"merge of the candidates by {authors}"),
+            key=context.get_stored_idempotency_key(),
+        )
+        if written is None:
+            raise WaggleError(
+                "invalid",
+                "the merge is identical to your latest candidate",
+                "Nothing was added. View that candidate with `waggle show`.",
+            )
+        record_judgement(context.space, written.id, judgement, lambda _number: None)
+        compare_with_rivals(context, suite, task)
     finally:
         run_dirs.remove_run_dir(directory)
-    authors = " and ".join(
-        format_writer(candidate.author, context.space.replica)
-        for candidate in (candidate_a, candidate_b)
-    )
-    written = publish_commit(
-        context.space,
-        task,
-        commit,
-        context.agent,
-        claims=Claims(summary=f"merge of the candidates by {authors}"),
-        key=context.get_stored_idempotency_key(),
-    )
-    if written is None:
-        raise WaggleError(
-            "invalid",
-            "the merge is identical to your latest candidate",
-            "Nothing was added. View that candidate with `waggle show`.",
-        )
-    record_judgement(context.space, written.id, judgement, lambda _number: None)
     verdict, test_runs = judgement.verdict, judgement.visible.test_runs
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
     return Combined(

@@ -11,7 +11,7 @@ from waggle.agents.reviews import judging
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
-from waggle.commands.task_tests import build_task_suite
+from waggle.commands.task_tests import build_task_suite, compare_with_rivals
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking import candidates
 from waggle.ranking.ballot import BallotCandidate
@@ -144,6 +144,7 @@ def check(
         result = context.run_async(_run_check(context, suite, task, selected, ranked_commands))
         if context.is_task_from_this_device(task) and not test:
             context.run_async(_check_answers(suite, task, selected))
+            compare_with_rivals(context, suite, task)
         return result
     finally:
         run_dirs.remove_run_dir(directory)

@@ -107,6 +107,8 @@ class OutputPatterns(Struct, frozen=True, kw_only=True):
     """Some test files failed to load, although others ran."""
     needs_code: str = ""
     """An error that a code change can fix, such as an undefined name or a syntax error."""
+    missing_name: str = ""
+    """A failure message that may mean that a name is not defined, besides those in `needs_code`."""
     no_program: str = ""
     """A program is missing. One group captures its name."""
 

@@ -1,0 +1,116 @@
+"""Compare the passing candidates of a task with each other, and record what ranking needs.
+
+Races, the queue, `check` and `combine` share this step. It does only what the log lacks, so it can
+be interrupted and repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from collections.abc import Callable, Collection, Iterator
+
+from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.errors import WaggleError
+from waggle.ranking import comparisons
+from waggle.ranking.comparisons import Comparison, FailedTest
+from waggle.space import Draft, LocalSpace
+from waggle.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.testrunner import agreement
+from waggle.testrunner.contenders import Contender, list_uncompared_pairs
+from waggle.testrunner.cross_tests import CrossResult, CrossTester, DistinguishingTest
+from waggle.testrunner.recording import CHECKER
+from waggle.testrunner.suite_runner import SuiteRunner
+
+_WITHHELD = "(withheld: it looks like it contains a secret)"
+
+
+async def compare_candidates(
+    suite: SuiteRunner,
+    task: Task,
+    report: Callable[[str], object],
+    reviewer: PairReviewer | None = None,
+    *,
+    among: Collection[str] | None = None,
+) -> list[DistinguishingTest]:
+    """Record the missing comparisons of `task`, then let the `reviewer` settle what is left.
+
+    Return the tests that told candidates apart in this call. `report` receives progress messages.
+    `among` limits the comparison to the candidates with these ids.
+    Raise `environment` if the tests cannot run on this machine.
+    """
+    space = suite.space
+    pairs = list_uncompared_pairs(space, task.id, among)
+    work_paths = read_allowed_and_denied_globs(space.refresh_view(), task)
+    tester = CrossTester(suite, work_paths, f"{task.body.title}\n{task.prompt}")
+    load_change = functools.cache(functools.partial(agreement.load_source_change, space.repository))
+    results: dict[tuple[Contender, Contender], CrossResult] = {}
+    for number, (first, second) in enumerate(pairs, 1):
+        report(f"comparing {first.name} with {second.name} ({number} of {len(pairs)})")
+        on_first = results[second, first] = await tester.run_on_rival(second, first)
+        on_second = results[first, second] = await tester.run_on_rival(first, second)
+        first_change = await asyncio.to_thread(load_change, first.base, first.commit)
+        second_change = await asyncio.to_thread(load_change, second.base, second.commit)
+        measured = await asyncio.to_thread(agreement.measure_agreement, first_change, second_change)
+        body = Comparison(
+            first=first.id,
+            second=second.id,
+            level=measured.level,
+            similarity=measured.similarity,
+            first_lines=first_change.size,
+            second_lines=second_change.size,
+            first_ran=len(on_first.passed) + len(on_first.failed),
+            second_ran=len(on_second.passed) + len(on_second.failed),
+            first_failed=_list_failed_tests(space, on_first),
+            second_failed=_list_failed_tests(space, on_second),
+        )
+        space.append(Draft(body=body), CHECKER)
+    if reviewer:
+        await review_pairs(space, task, reviewer)
+    return _list_distinguishing_tests(results)
+
+
+@contextlib.contextmanager
+def warn_if_not_compared(warn: Callable[[str], object]) -> Iterator[None]:
+    """Turn an error of the comparison into a warning, since each candidate's verdict stands."""
+    try:
+        yield
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        cause = error.message.partition(":\n")[0]
+        warn(f"the candidates were not compared, because {cause}")
+
+
+def _list_failed_tests(space: LocalSpace, result: CrossResult) -> tuple[FailedTest, ...]:
+    """Return the failures in `result` as the log may hold them."""
+
+    def redact(text: str, chars_max: int) -> str:
+        kept = text.encode(errors="replace").decode()[:chars_max]
+        is_secret = any(space.scan_for_secrets(part, place="name") for part in {text, kept})
+        return _WITHHELD if is_secret else kept
+
+    return tuple(
+        FailedTest(
+            test=redact(test, comparisons.TEST_NAME_CHARS_MAX),
+            assertion=redact(message, comparisons.ASSERTION_CHARS_MAX),
+        )
+        for test, message in sorted(result.failed.items())[: comparisons.FAILED_TESTS_MAX]
+    )
+
+
+def _list_distinguishing_tests(
+    results: dict[tuple[Contender, Contender], CrossResult],
+) -> list[DistinguishingTest]:
+    """Return each test that fails in `results`, whose keys are an author and its rival."""
+    failing = ((author, test) for (author, _), result in results.items() for test in result.failed)
+    tests = []
+    for author, test in dict.fromkeys(failing):
+        rivals = [(pair[1].name, result) for pair, result in results.items() if pair[0] == author]
+        passed = [author.name, *(name for name, result in rivals if test in result.passed)]
+        failed = [name for name, result in rivals if test in result.failed]
+        tests.append(
+            DistinguishingTest(test=test, author=author.name, passed=passed, failed=failed)
+        )
+    return tests
