@@ -1,4 +1,4 @@
-"""Replay recorded answers through the default rule and others, and write the ranking benchmark.
+"""Replay recorded answers through waggle's vote weights and others, and write the benchmark.
 
   python -m bench ranking --data DIR [--out FILE] [--seed N] [--draws N]
 

@@ -23,7 +23,7 @@ from tests.support.properties.worlds import (
 from waggle.log.entry import Body, Entry
 from waggle.ranking import candidates, checks, rulings, tiebreak, votes
 from waggle.ranking.candidates import Candidate
-from waggle.ranking.checks import Check
+from waggle.ranking.checks import NEVER, Check
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.votes import Vote
@@ -67,7 +67,8 @@ def test_candidates_are_found_by_author_device_task_and_commit(
                 candidates.list_recent_candidate_commits(db, log.replica, limit) == changes[:limit]
             )
             assert [
-                item.id for item in candidates.list_latest_by_replica(db, [log.replica], limit)
+                item.id
+                for item in candidates.list_latest_by_replica(db, [log.replica], limit, NEVER)
             ] == [
                 entry.id for entry, _ in drop_superseded(published) if entry.replica == log.replica
             ][:limit]
@@ -173,25 +174,18 @@ def test_votes_checks_and_rulings_are_found_by_author_and_subject(
         for task in tasks:
             latest = max((world for on, world in decisions if on == task), default=0)
             assert rulings.get_latest_decision_time(view.db, task) == latest
-        assert rulings.get_first_decision_times(view.db) == _first_decision_times(recount)
+        until = max((entry.at for entry in recount.verdicts[:2]), default=0)
+        past = rulings.read_past_decisions(view.db, until)
+        assert sorted((task, item.made) for task in past for item in past[task]) == sorted(
+            (e.body.task, e.body.made)
+            for e in recount.verdicts
+            if _is_decision(e.body) and e.at <= until
+        )
 
 
 def _vote_sort_key(entry: Entry) -> tuple[bool, int]:
     assert isinstance(entry.body, Vote)
     return entry.body.raced, entry.at
-
-
-def _first_decision_times(recount: Recount) -> dict[str, int]:
-    """Return the time of each task's first decision, among each operator's latest ones."""
-    decisions = [item.body for item in recount.verdicts if _is_decision(item.body)]
-    decisions.sort(key=lambda item: (item.made, isinstance(item, Rejection)))
-    ruled = {
-        (item.task, item.operator): item.made for item in decisions if isinstance(item, Ruling)
-    }
-    last = {(item.task, item.operator, item.candidate): item for item in decisions}
-    times = [(task, made_ms) for (task, _), made_ms in ruled.items()]
-    times += [(item.task, item.made) for item in last.values() if isinstance(item, Rejection)]
-    return {task: made_ms << 16 for task, made_ms in sorted(times, reverse=True)}
 
 
 def _is_decision(body: Body) -> TypeGuard[Ruling | Rejection]:

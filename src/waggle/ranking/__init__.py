@@ -11,6 +11,8 @@ projection     the fold that applies all of these entries to the view
 ballot         the data needed to rank one task's candidates
 track_records  the voter groups of a space, and how often each was right
 voter_weights  the weight that a track record earns
+support        the voter groups for and against a change
+rivals         what comparisons say about one candidate
 rules          pure ranking rules over a ballot
 findings       whether the candidates agree, one is better, or a person must decide
 outcome        composes the rules and explains the ranking

@@ -139,8 +139,9 @@ def _encode_worker_status(body: Candidate) -> int:
     return 1 if not body.passed else 3 if body.rivals else 2
 
 
-_NOT_SUPERSEDED = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id
-  AND s.task = c.task AND s.author = c.author AND s.raced >= c.raced)"""
+_SUCCESSORS = """SELECT 1 FROM candidate s WHERE s.supersedes = c.id
+  AND s.task = c.task AND s.author = c.author AND s.raced >= c.raced"""
+_NOT_SUPERSEDED = f"NOT EXISTS ({_SUCCESSORS})"
 """SQL condition: the author of candidate `c` has not superseded it. Outside a race anyone can
 publish under an agent's name, so such a candidate never supersedes one from the race.
 """
@@ -263,6 +264,13 @@ def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
 def count_for_task(db: sqlite3.Connection, task: str) -> int:
     (total,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
     return int(total)
+
+
+def get_latest_time(db: sqlite3.Connection, task: str, replicas: Iterable[str]) -> int:
+    """Return the timestamp of the newest candidate for `task` by one of `replicas`, or 0."""
+    query = f"""SELECT max(at) FROM candidate WHERE task = ?
+      AND +replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}"""
+    return int(db.execute(query, (task, encode_json_array(replicas))).fetchone()[0] or 0)
 
 
 def exist_for_task(db: sqlite3.Connection, task: str) -> bool:
@@ -518,27 +526,26 @@ class AuthoredCandidate(Struct, frozen=True):
     family: int
     """The interned number of the author's family."""
     at: int
-    ruled: int
     blind: int
-    worked: int
 
 
 def list_latest_by_replica(
-    db: sqlite3.Connection, replicas: Iterable[str], limit: int
+    db: sqlite3.Connection, replicas: Iterable[str], limit: int, until: int
 ) -> list[AuthoredCandidate]:
     """Return the newest `limit` candidates of each of `replicas`, leaving out superseded ones.
 
     Otherwise an author who publishes a hundred variants of a correct change would be counted as
-    right a hundred times.
+    right a hundred times. Candidates published after the timestamp `until` are ignored.
     """
     rows = db.execute(
-        f"""SELECT n, author, id, task, result, family, at, ruled, blind, worked FROM candidate
-        WHERE n IN (SELECT latest.n FROM json_each(?) device
+        f"""SELECT n, author, id, task, result, family, at, blind FROM candidate
+        WHERE n IN (SELECT latest.n FROM json_each(?1) device
           CROSS JOIN candidate latest ON latest.n IN (SELECT c.n FROM candidate c
-            WHERE c.replica = {build_name_id_sql("device.value")} AND {_NOT_SUPERSEDED}
-            ORDER BY c.at DESC LIMIT ?))
+            WHERE c.replica = {build_name_id_sql("device.value")} AND c.at <= ?3
+              AND NOT EXISTS ({_SUCCESSORS} AND s.at <= ?3)
+            ORDER BY c.at DESC LIMIT ?2))
         ORDER BY at DESC, id""",
-        (encode_json_array(replicas), limit),
+        (encode_json_array(replicas), limit, until),
     )
     return [AuthoredCandidate(*row) for row in rows]
 

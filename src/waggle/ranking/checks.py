@@ -28,6 +28,8 @@ MUTATED_TESTS = "changed tests"
 """The environment of runs with mutated expected values. Passing a test there reveals cheating."""
 PEER_TESTS = "rivals' tests"
 """The environment of tests that other candidates added. These only break ties."""
+HIDDEN_TEST_LABEL = "kept-back test"
+"""Replaces a hidden test's command in the log. Every version matches it, so it must not change."""
 NEVER = 2**63 - 1
 
 
@@ -170,7 +172,7 @@ _SELECT_CHECKS = f"""SELECT r.candidate, k.text, r.exam, r.command, r.environmen
   r.failed, r.first_pass, r.tests, r.fails, r.mends, r.breaks, r.breaks_edited, r.taken_back,
   r.edited_tests, r.failing FROM {_CHECKS_BY_OTHERS} {build_name_join_sql("k", "r.checker")}"""
 _SELECT_TEST_RUNS = f"""SELECT r.candidate, k.text, r.failed > r.passed * r.first_pass,
-  r.breaks, r.first_at
+  r.command GLOB '{HIDDEN_TEST_LABEL} *', r.first_at
   FROM {_CHECKS_BY_OTHERS} {build_name_join_sql("k", "r.checker")} WHERE r.exam"""
 
 
@@ -190,7 +192,7 @@ def read_non_author_checks(
 def read_test_runs(
     db: sqlite3.Connection, authors: Mapping[int, int]
 ) -> Iterator[tuple[int, str, int, int, int]]:
-    """Return (candidate, checker, failed, broken tests, first run time) for each test run.
+    """Return (candidate, checker, failed, is hidden, first run time) for each test run.
 
     `authors` maps candidate numbers to author numbers. Runs by a candidate's author are left out.
     """

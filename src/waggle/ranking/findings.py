@@ -6,13 +6,22 @@ table.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
-from waggle.ranking.comparisons import AgreementLevel
+from msgspec.structs import replace
+
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.comparisons import AgreementLevel, Comparison, FailedTest
+from waggle.ranking.rivals import Passing, get_level, get_side, is_independent, list_failed_sides
+from waggle.ranking.rules import get_test_result_sort_key, index_passing, is_untrusted
 from waggle.utils.model import Model
+from waggle.utils.text import format_test_name, format_truncated_list, sanitize_line
 
 FindingKind = Literal["agree", "better", "disagree", "outdated_test", "tie", "none"]
 _LEVELS_BY_RISK = ("different files", None, "same files", "similar", "same change")
+TEST_CHARS_SHOWN = 70
+NAMES_SHOWN = 3
 
 
 class RivalFailure(Model, frozen=True, kw_only=True):
@@ -23,13 +32,13 @@ class RivalFailure(Model, frozen=True, kw_only=True):
     agent: str
     """The author of that candidate."""
     test_candidate: str
-    """The id of the candidate that has the test."""
+    """The id of the candidate that has the test, or "" for an existing test."""
     test_author: str
     test: str
     assertion: str
 
 
-class Finding(Model, frozen=True, kw_only=True):
+class RankingFinding(Model, frozen=True, kw_only=True):
     """What the comparison of a task's candidates showed."""
 
     kind: FindingKind = "none"
@@ -41,6 +50,8 @@ class Finding(Model, frozen=True, kw_only=True):
     """How close the nearest passing candidate of another model family is to the first one."""
     failures: tuple[RivalFailure, ...] = ()
     """The assertions to decide between, or those that show why the first candidate is better."""
+    review_reason: str = ""
+    """Why the reviewer preferred a candidate, if it was asked. The text is untrusted."""
     outdated_tests: tuple[str, ...] = ()
     """Existing tests that agents of several model families break."""
     needs_person: bool = False
@@ -54,3 +65,259 @@ class Finding(Model, frozen=True, kw_only=True):
         is_disputed = self.kind in {"disagree", "outdated_test"}
         risk = _LEVELS_BY_RISK.index(self.level)
         return not self.needs_person, not is_disputed, risk, -self.source_lines
+
+
+def compute_finding(
+    ranked: Sequence[BallotCandidate], explanation: str, *, is_decided: bool
+) -> RankingFinding:
+    """Return the finding of the first rule that matches the `ranked` candidates, best first.
+
+    `explanation` says why the first one ranks first, and is the line if no comparison says more.
+    `is_decided` is whether a person, or the task's designated voters, made the choice.
+    """
+    first, passing = ranked[0], index_passing(ranked)
+    rivals = [item for item in passing.values() if item is not first and first.id in passing]
+    levels = [get_level(first, item) for item in rivals if is_independent(first, item)]
+    plain = RankingFinding(
+        line=explanation,
+        level=max(filter(None, levels), key=_LEVELS_BY_RISK.index, default=None),
+        source_lines=max((side.source_lines for side in first.comparisons), default=0),
+    )
+    if is_decided:
+        return plain
+    outdated = _find_outdated_tests(plain, ranked)
+    if first.id not in passing:
+        return outdated or plain
+    disagreement = _find_disagreement(plain, first, passing)
+    if open_findings := [item for item in (outdated, disagreement) if item and item.needs_person]:
+        return open_findings[0]
+    return (
+        outdated
+        or disagreement
+        or _find_agreement(plain, first, rivals, passing)
+        or _find_better(plain, ranked, rivals, passing)
+        or _find_tie(plain, first, rivals)
+        or plain
+    )
+
+
+def _find_outdated_tests(
+    plain: RankingFinding, ranked: Sequence[BallotCandidate]
+) -> RankingFinding | None:
+    """Report the existing tests that agents of two model families break."""
+    breakers: dict[str, list[BallotCandidate]] = {}
+    for item in ranked:
+        if item.verdict and item.rejected is None and not is_untrusted(item):
+            for test in item.verdict.broken_tests:
+                breakers.setdefault(test, []).append(item)
+    tests = [
+        test for test, items in breakers.items() if len({item.group.key for item in items}) > 1
+    ]
+    if not tests:
+        return None
+    first, agents = ranked[0], breakers[tests[0]]
+    # If the update of these tests was approved, nothing is left to decide.
+    is_approved = first.verdict is not None and first.verdict.is_accepted
+    more = f" and {len(tests) - 1} more" if len(tests) > 1 else ""
+    return replace(
+        plain,
+        kind="outdated_test",
+        line=f"A test may be outdated: {_format_names(agents)} each break "
+        f"{_format_test(tests[0])}{more}, which may describe the old behaviour",
+        candidates=tuple(item.id for item in agents),
+        failures=tuple(_build_failure(item, None, FailedTest(test=tests[0])) for item in agents),
+        outdated_tests=tuple(tests),
+        needs_person=not (is_approved and all(breakers[test][0] is first for test in tests)),
+    )
+
+
+def _find_disagreement(
+    plain: RankingFinding, first: BallotCandidate, passing: Passing
+) -> RankingFinding | None:
+    """Report a pair of candidates whose tests leave the choice of `first` in doubt."""
+    disputes = [side.pair for side in list_failed_sides(first, passing)]
+    # A candidate does not settle a dispute between others by not running their tests.
+    disputes += [
+        side.pair
+        for item in passing.values()
+        if item is not first and not ((own := get_side(first, item.id)) and own.ran)
+        for side in list_failed_sides(item, passing)
+        if side.pair.first_failed and side.pair.second_failed
+    ]
+    if not disputes:
+        return None
+    pair = min(disputes, key=lambda item: (_is_settled(item, first), bool(item.reviewer)))
+    one, other = (item for item in passing.values() if item.id in {pair.first, pair.second})
+    own, others = _list_failures(one, other), _list_failures(other, one)
+    evidence = ", and ".join(_describe_failure(side[0]) for side in (own, others) if side)
+    return replace(
+        plain,
+        kind="disagree",
+        line=f"{one.name} and {other.name} disagree: {evidence}{_describe_review(pair, passing)}",
+        candidates=(one.id, other.id),
+        level=pair.level,
+        review_reason=pair.reason,
+        failures=(*own, *others),
+        needs_person=not _is_settled(pair, first),
+    )
+
+
+def _is_settled(pair: Comparison, first: BallotCandidate) -> bool:
+    """Return whether the reviewer chose a side of `pair`, and not against `first`."""
+    sides = {pair.first, pair.second}
+    return pair.preferred == first.id if first.id in sides else pair.preferred in sides
+
+
+def _find_agreement(
+    plain: RankingFinding,
+    first: BallotCandidate,
+    rivals: Sequence[BallotCandidate],
+    passing: Passing,
+) -> RankingFinding | None:
+    """Report the agents of other model families that agree with `first`."""
+    agreeing = [item for item in rivals if _agrees(first, item)]
+    same = [item for item in agreeing if get_level(first, item) == "same change"]
+    if not agreeing:
+        return None
+    agents = [first, *(same or agreeing)]
+    how = "made the same change" if same else "made similar changes and pass each other's tests"
+    line = f"{_format_names(agents)} agree: they {how}"
+    failures = [failure for item in rivals for failure in _list_flaws(first, item, passing)]
+    if failures:
+        line += f"; {_describe_failure(failures[0])}"
+    elif others := [
+        item for item in rivals if get_level(first, item) in {"same files", "different files"}
+    ]:
+        line += f", unlike {_format_names(others)}"
+    return replace(
+        plain,
+        kind="agree",
+        line=line,
+        candidates=tuple(item.id for item in agents),
+        level="same change" if same else "similar",
+        failures=tuple(failures),
+    )
+
+
+def _agrees(first: BallotCandidate, rival: BallotCandidate) -> bool:
+    """Return whether `rival` confirms `first`. A similar text alone may behave differently."""
+    own, other = get_side(first, rival.id), get_side(rival, first.id)
+    if not is_independent(first, rival) or (other and other.failed):
+        return False
+    level = get_level(first, rival)
+    return level == "same change" or bool(
+        level == "similar" and own and own.ran and other and other.ran
+    )
+
+
+def _find_better(
+    plain: RankingFinding,
+    ranked: Sequence[BallotCandidate],
+    rivals: Sequence[BallotCandidate],
+    passing: Passing,
+) -> RankingFinding | None:
+    """Report that tests which the first candidate passes rule out every different candidate."""
+    first = ranked[0]
+    different = [item for item in rivals if item.result != first.result]
+    flaws = [_list_flaws(first, item, passing) for item in different]
+    if flaws and all(flaws):
+        return replace(
+            plain,
+            kind="better",
+            line=f"{first.name} is better: {_describe_failure(flaws[0][0])}",
+            candidates=(first.id, *(item.id for item in different)),
+            failures=tuple(failure for failures in flaws for failure in failures),
+        )
+    other = next((item for item in ranked if item.result != first.result), None)
+    if different or not other or other.rejected is not None or not other.checks.failed:
+        return None
+    verdict = other.verdict
+    # A candidate that updates a test on purpose may be the right one.
+    if first.checks.failed or not first.checks.passed or (verdict and verdict.awaits_review):
+        return None
+    tests = verdict.failing_tests[:1] if verdict and other.checks.fails else ()
+    return replace(
+        plain,
+        kind="better",
+        line=plain.line + "".join(f"; {other.name} fails {_format_test(test)}" for test in tests),
+        candidates=(first.id, other.id),
+    )
+
+
+def _find_tie(
+    plain: RankingFinding, first: BallotCandidate, rivals: Sequence[BallotCandidate]
+) -> RankingFinding | None:
+    """Report the candidates that no test separates from `first`, if there are any."""
+    key = get_test_result_sort_key(first)
+    tied = [
+        item
+        for item in rivals
+        if get_test_result_sort_key(item) == key and not _list_failures(item, first)
+    ]
+    if not tied:
+        return None
+    side = get_side(first, tied[0].id)
+    review = _describe_review(side.pair, index_passing((first, *tied))) if side else ""
+    return replace(
+        plain,
+        kind="tie",
+        line=plain.line + review,
+        review_reason=side.pair.reason if side else "",
+        candidates=(first.id, *(item.id for item in tied)),
+    )
+
+
+def _list_flaws(
+    first: BallotCandidate, rival: BallotCandidate, passing: Passing
+) -> list[RivalFailure]:
+    """Return the tests that `rival` fails and that `first` has, or ran without a failure."""
+    return [
+        failure
+        for side in list_failed_sides(rival, passing)
+        if side.rival == first.id or ((own := get_side(first, side.rival)) and own.ran >= side.ran)
+        for failure in _list_failures(rival, passing[side.rival])
+    ]
+
+
+def _list_failures(candidate: BallotCandidate, author: BallotCandidate) -> list[RivalFailure]:
+    """Return the tests of `author` that `candidate` fails."""
+    side = get_side(candidate, author.id)
+    return [_build_failure(candidate, author, failed) for failed in (side.failed if side else ())]
+
+
+def _build_failure(
+    candidate: BallotCandidate, author: BallotCandidate | None, failed: FailedTest
+) -> RivalFailure:
+    return RivalFailure(
+        candidate=candidate.id,
+        agent=candidate.name,
+        test_candidate=author.id if author else "",
+        test_author=author.name if author else "",
+        test=failed.test,
+        assertion=failed.assertion,
+    )
+
+
+def _describe_failure(failure: RivalFailure) -> str:
+    return f"{failure.agent} fails {failure.test_author}'s test {_format_test(failure.test)}"
+
+
+def _describe_review(pair: Comparison, passing: Passing) -> str:
+    """Return a suffix that says what the reviewer answered, if one was asked."""
+    reviewer = f"; the reviewer {sanitize_line(pair.reviewer, TEST_CHARS_SHOWN)}"
+    if preferred := passing.get(pair.preferred or ""):
+        return f"{reviewer} preferred {preferred.name} in both orders"
+    return f"{reviewer} had no consistent preference" if pair.reviewer else ""
+
+
+def _format_test(test: str) -> str:
+    """Return an untrusted test name for a line. A long one loses its start, which is a path."""
+    name = sanitize_line(format_test_name(test), len(test))
+    return name if len(name) <= TEST_CHARS_SHOWN else f"…{name[-TEST_CHARS_SHOWN:]}"
+
+
+def _format_names(candidates: Sequence[BallotCandidate]) -> str:
+    names = [candidate.name for candidate in candidates]
+    if len(names) > NAMES_SHOWN or len(names) == 1:
+        return format_truncated_list(names, NAMES_SHOWN)
+    return f"{', '.join(names[:-1])} and {names[-1]}"

@@ -29,7 +29,8 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
-from waggle.ranking.findings import Finding
+from waggle.ranking.findings import RankingFinding, compute_finding
+from waggle.ranking.rivals import get_rival_tests_sort_key
 from waggle.ranking.rules import (
     ALIASES,
     DEFAULT_RULE,
@@ -40,6 +41,7 @@ from waggle.ranking.rules import (
     format_test_summary,
     get_test_result_sort_key,
     has_failed,
+    index_passing,
     is_untrusted,
 )
 from waggle.ranking.verdicts import format_verdict
@@ -95,19 +97,22 @@ class Outcome(Model, frozen=True, kw_only=True):
     status: Status
     places: tuple[Place, ...]
     said: str = ""
-    """A sentence that explains why the first candidate ranks first."""
+    """The line of `finding`."""
     superseded: tuple[BallotCandidate, ...] = ()
-    finding: Finding = Finding()
+    finding: RankingFinding = RankingFinding()
 
     @property
     def equals(self) -> tuple[BallotCandidate, ...]:
-        """The distinct candidates that pass their tests as well as the first one does."""
+        """The distinct candidates that pass the task's and each other's tests as the first does."""
         first = self.places[0].candidate if self.places else None
         if first is None or not first.checks.passed or self.status != "leading":
             return ()
-        tier = get_test_result_sort_key(first)
-        not_rejected = (item.candidate for item in self.places if item.candidate.rejected is None)
-        tied = (item for item in not_rejected if get_test_result_sort_key(item) == tier)
+        passing = index_passing(place.candidate for place in self.places)
+        keys = {
+            item.id: (get_test_result_sort_key(item), get_rival_tests_sort_key(item, passing))
+            for item in passing.values()
+        }
+        tied = (item for item in passing.values() if keys[item.id] == keys.get(first.id))
         by_digest: dict[str, BallotCandidate] = {}
         for item in tied:
             by_digest.setdefault(item.result, item)
@@ -191,7 +196,7 @@ def rank_candidates(
     status = _compute_status(ballot, contenders, decided, forked=forked)
     rules = [stage.rule.name for stage in stages]
     computed_scores = scores[rules.index("voices")] if "voices" in rules else None
-    vote_scores = computed_scores or RULES["voices"].score(contenders, 0, ballot.track_records)
+    vote_scores = computed_scores or RULES["support"].score(contenders, 0, ballot.track_records)
     outcome = Outcome(
         task=ballot.task,
         rule=" > ".join(map(str, stages)),
@@ -202,9 +207,23 @@ def rank_candidates(
             candidate for candidate in ballot.candidates if candidate.id not in contender_ids
         ),
     )
-    is_tied = outcome.equals and not places[0].candidate.checks.lacks_cheat_check
-    reason = _explain_tie_break(places) if is_tied else ""
-    return replace(outcome, said=_describe_tie(outcome.equals, reason)) if reason else outcome
+    if (tied := outcome.equals) and places[0].by in _RUNNER_UP_REASONS:
+        lead = _build_ranked_candidate(stages, scores, decided, 1, tied[:2])
+        if reason := _TIE_BREAK_REASONS.get(_name_deciding_rule(lead.by, *tied[:2])):
+            outcome = replace(outcome, said=_describe_tie(tied, reason))
+    return _add_finding(outcome) if places else outcome
+
+
+def _add_finding(outcome: Outcome) -> Outcome:
+    """Return `outcome` with its finding, whose line replaces the explanation of the first rank."""
+    ranked, first = [place.candidate for place in outcome.places], outcome.places[0]
+    is_decided = outcome.status in {"decided", "contested"}
+    finding = compute_finding(ranked, outcome.said, is_decided=is_decided)
+    if outcome.status == "leading" and first.candidate.checks.lacks_cheat_check:
+        caveat = "unlike the others it was not checked for code that subverts assertions"
+        line = f"{finding.line}; {first.candidate.name} ranks first, but {caveat}"
+        finding = replace(finding, line=line)
+    return replace(outcome, said=finding.line, finding=finding)
 
 
 def get_rule_label(by: str) -> str | None:
@@ -213,30 +232,23 @@ def get_rule_label(by: str) -> str | None:
     return None if rule is None else rule.label or rule.name
 
 
-def _explain_tie_break(places: Sequence[Place]) -> str:
-    """Return why the first of several tied candidates ranks first, if a default stage decided."""
-    pairs = pairwise(places)
-    last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
-    if places[0].by not in _RUNNER_UP_REASONS:
-        return ""
-    if _is_ahead_by_verdict(places, last):
-        return "ranks first because a test proves that its change works"
-    return _TIE_BREAK_REASONS.get(last.by, "")
-
-
-def _is_ahead_by_verdict(places: Sequence[Place], place: Place) -> bool:
-    """Return whether `place` wins the `unflagged` stage by being verified, not on warnings."""
-    if place.by != "unflagged":
-        return False
-    return len(place.candidate.flags) == len(places[place.rank].candidate.flags)
+def _name_deciding_rule(by: str, candidate: BallotCandidate, other: BallotCandidate) -> str:
+    """Return `by`, or the half of `unflagged` that ranks `candidate` above `other`."""
+    if by != "unflagged":
+        return by
+    return "verified" if len(candidate.flags) == len(other.flags) else "warnings"
 
 
 _TIE_BREAK_REASONS = {
-    "voices": "ranks first because it has more support from other agents and voters",
+    "support": "ranks first because the votes of others favor it",
+    "voices": "ranks first because its authors and voters have more weight",
+    "trust": "ranks first because it is from a trusted device",
+    "warnings": "ranks first because it has fewer warnings",
+    "similarity": "ranks first because its change is closer to those of other agents",
+    "agreement": "ranks first because other agents agree with it more",
+    "verified": "ranks first because a test proves that its change works",
     "record": "ranks first because its author has a better track record",
-    "unflagged": "ranks first because it has fewer warnings",
-    "agreement": "ranks first because more agents produced the same change",
-    "lot": "was picked at random",
+    "lot": "was picked at random to break the tie",
 }
 
 
@@ -396,36 +408,40 @@ def _describe_lead(
     """
     candidate, by = places[0].candidate, last.by
     other = places[last.rank].candidate if last.rank < len(places) else None
+    text = f"{candidate.name} leads"
+    has_votes = by in {"voices", "support"} or any(item.vote_count for item in contenders)
     if candidate.checks != UNTESTED:
-        text = f"{candidate.name} leads with {format_test_summary(candidate)}"
+        text = f"{text} with {format_test_summary(candidate)}"
         if by == "checks" and other is not None:
             text = f"{text}; next is {other.name} with {describe_test_result(other)}"
-        elif by == "voices" or any(contender.vote_count for contender in contenders):
+        elif has_votes:
             text = f"{text}, and is {vote_scores.describe(candidate)}"
     else:
-        text = f"{candidate.name} leads, {vote_scores.describe(candidate)}"
+        text += f", {vote_scores.describe(candidate)}" if has_votes else ""
         if any(contender.checks != UNTESTED for contender in contenders):
             text = f"{text}; tests: {format_test_summary(candidate)}"
-    if candidate.checks.lacks_cheat_check:
-        text = f"{text}, but unlike the others it was not checked for code that subverts assertions"
-    if _RUNNER_UP_REASONS[by] and other is not None:
-        is_unproven = _is_ahead_by_verdict(places, last)
-        drawback = "but no test proves it" if is_unproven else _RUNNER_UP_REASONS[by]
-        text = f"{text}; {other.name}'s candidate is as good, {drawback}"
+    if other and (drawback := _RUNNER_UP_REASONS[_name_deciding_rule(by, last.candidate, other)]):
+        text = f"{text}; {other.name}'s candidate {drawback}"
     return text
 
 
 _RUNNER_UP_REASONS = {
     "checks": "",
+    "support": "",
     "voices": "",
-    "record": "but its author has a worse track record",
-    "unflagged": "but has more warnings",
-    "agreement": "but fewer agents produced it",
-    "lot": "so the tie was broken at random",
+    "trust": "is from an untrusted device",
+    "warnings": "is as good, but has more warnings",
+    "unflagged": "",
+    "rival_tests": "fails more of the other candidates' tests",
+    "similarity": "is as good, but further from the changes of other agents",
+    "agreement": "is as good, but other agents agree with it less",
+    "verified": "is as good, but no test proves it",
+    "record": "is as good, but its author has a worse track record",
+    "lot": "is as good, so the tie was broken at random",
     "last": "",
     NEXT_REJECTED: "",
 }
-"""The default stages, each with the phrase that describes a runner-up who loses on it."""
+"""The stages that weigh evidence, each with the phrase that describes a runner-up who loses."""
 
 
 def _compute_status(

@@ -6,20 +6,34 @@ number is written like `threshold(3)`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 
 from msgspec import Struct
 
 from waggle.ranking.ballot import UNTESTED, BallotCandidate
-from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
+from waggle.ranking.rivals import (
+    count_lost_reviews,
+    describe_rival_tests,
+    get_rival_tests_sort_key,
+    sum_similarities,
+)
+from waggle.ranking.support import (
+    GroupSupport,
+    collect_groups_for_and_against,
+    combine_group_strength,
+    count_authors_by_group,
+    describe_support,
+    format_group_name,
+    list_trusted_group_strengths,
+)
+from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
 from waggle.utils.text import format_count, format_test_name, sanitize_line
 
-SortKey = int | tuple[int, ...]
+SortKey = int | tuple["SortKey", ...]
 DescribeScore = Callable[[BallotCandidate], str]
 REASON_CHARS_SHOWN = 100
-LISTED_GROUPS_MAX = 3
-"""The number of voter groups that are named for a candidate. The rest are only counted."""
 
 
 class Scores(Struct, frozen=True):
@@ -88,6 +102,16 @@ def has_failed(candidate: BallotCandidate) -> bool:
     return is_ruled_out or bool(checks.failed and not is_excused)
 
 
+def is_passing(candidate: BallotCandidate) -> bool:
+    """Return whether a candidate is trusted and still in the running, and so counts as a rival."""
+    return candidate.rejected is None and not has_failed(candidate) and not is_untrusted(candidate)
+
+
+def index_passing(contenders: Iterable[BallotCandidate]) -> dict[str, BallotCandidate]:
+    """Return the passing `contenders` by id, in their order."""
+    return {candidate.id: candidate for candidate in contenders if is_passing(candidate)}
+
+
 def _fixed_tests_before_cutoff(candidate: BallotCandidate) -> bool:
     verdict = candidate.verdict
     if verdict is None or verdict.kind != "failed":
@@ -111,7 +135,11 @@ def _compute_test_result_tier(candidate: BallotCandidate) -> int:
     if checks.cheated_test:
         return -1
     if verdict is not None and verdict.awaits_review and not checks.wrong_answers:
-        return 2 if checks.failed else 4
+        # A review cannot save a change that leaves the failing tests as they were.
+        is_hopeless = has_failed(candidate) and not (
+            checks.breaks or checks.fixes or verdict.is_untested
+        )
+        return 1 if is_hopeless else 2 if checks.failed else 4
     if has_failed(candidate) or _fixed_tests_before_cutoff(candidate):
         return 1 if has_failed(candidate) else 3
     if checks.passed and not checks.skipped_commands:
@@ -207,180 +235,101 @@ def _group_identical_candidates(
     return list(groups.values())
 
 
-def _count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[VoterGroup, int]]:
-    """Count the distinct authors that each voter group has among identical candidates."""
-    if len(group) == 1:
-        return {group[0].group.key: (group[0].group, 1)}
-    authors_by_group: dict[str, tuple[VoterGroup, set[str]]] = {}
-    for candidate in group:
-        authors_by_group.setdefault(candidate.group.key, (candidate.group, set()))[1].add(
-            candidate.author
-        )
-    return {
-        key: (voter_group, len(authors)) for key, (voter_group, authors) in authors_by_group.items()
-    }
-
-
 def count_effective_authors(group: Sequence[BallotCandidate]) -> int:
     """Return the effective number of independent authors of identical candidates, times 2**16."""
-    return sum(count_effective_family_voters(n) for _, n in _count_authors_by_group(group).values())
+    return sum(count_effective_family_voters(n) for _, n in count_authors_by_group(group).values())
 
 
-def _score_by_identical_changes(
-    contenders: Sequence[BallotCandidate], _: int, __: TrackRecords
+def _score_by_agreement(
+    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
 ) -> Scores:
+    """Score by similarity, and then by the authors of identical changes, passing or not."""
+    similarity = _score_by_similarity(contenders, number, track_records)
     keys: dict[str, SortKey] = {}
     counts: dict[str, int] = {}
     for group in _group_identical_candidates(contenders):
         author_count = count_effective_authors(group)
         for candidate in group:
-            keys[candidate.id], counts[candidate.id] = author_count, len(group)
+            keys[candidate.id] = (similarity.keys[candidate.id], author_count)
+            counts[candidate.id] = len(group)
     return Scores(
         keys,
-        lambda candidate: f"{format_count(counts[candidate.id], 'candidate')} with this change",
+        lambda candidate: (
+            f"{format_count(counts[candidate.id], 'candidate')} with this change"
+            + (f", {similarity.describe(candidate)}" if similarity.keys[candidate.id] else "")
+        ),
     )
 
 
-GroupSupport = dict[str, tuple[VoterGroup, int, int]]
-"""For each voter group: its number of voters and their total strength, times 2**16."""
+def _score_by_similarity(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
+    sums = sum_similarities(contenders, index_passing(contenders))
+    return Scores(sums, lambda candidate: f"similarity score {sums[candidate.id]}")
 
 
-def _collect_groups_for_and_against(
-    group: Sequence[BallotCandidate], competing_groups: frozenset[str]
-) -> tuple[GroupSupport, GroupSupport]:
-    """Return the voter groups for and against a set of identical candidates.
-
-    Approving a candidate is equivalent to authoring it. A group is counted for only one of the
-    identical candidates, because the same voters may vote on each. `competing_groups` have a
-    candidate of their own for the task, so their rejections are ignored, unless the group stands
-    for many unverified names.
-    """
-    pro: GroupSupport = {
-        key: (voter_group, n, n * ONE)
-        for key, (voter_group, n) in _count_authors_by_group(group).items()
-    }
-    con: GroupSupport = {}
-    for candidate in group:
-        for tally in (*candidate.votes, *candidate.opinions):
-            voter_group = tally.group
-            if tally.ups:
-                own = voter_group.key == candidate.group.key
-                _keep_strongest_group_support(
-                    pro, voter_group, own + tally.ups, own * ONE + tally.pro * ONE // 50
-                )
-            if tally.downs and (voter_group.unverified or voter_group.key not in competing_groups):
-                _keep_strongest_group_support(con, voter_group, tally.downs, tally.con * ONE // 50)
-    return pro, con
-
-
-def _keep_strongest_group_support(
-    support: GroupSupport, voter_group: VoterGroup, n: int, strength: int
-) -> None:
-    """Record a group's support, unless it already gave more to an identical candidate."""
-    before = support.get(voter_group.key)
-    if before is None or _combine_group_strength(
-        voter_group, n, strength
-    ) > _combine_group_strength(*before):
-        support[voter_group.key] = voter_group, n, strength
-
-
-def _list_trusted_group_strengths(support: GroupSupport) -> list[tuple[int, int]]:
-    """Return (weight index, combined strength) for each trusted voter group."""
-    return [
-        (voter_group.number, _combine_group_strength(voter_group, n, strength))
-        for key, (voter_group, n, strength) in support.items()
-        if key != UNTRUSTED_GROUP
-    ]
-
-
-def _combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> int:
-    """Return the combined strength of `n` voters of a group. It stays below 1 if unverified."""
-    if n == 1 and not voter_group.unverified:
-        return strength
-    effective_voters = (
-        ONE - (ONE >> min(n + 2, SCALE_BITS))
-        if voter_group.unverified
-        else count_effective_family_voters(n)
-    )
-    return effective_voters * (strength // n) >> 16
+def _score_by_rival_tests(
+    contenders: Sequence[BallotCandidate], _: int, __: TrackRecords
+) -> Scores:
+    passing = index_passing(contenders)
+    keys = {candidate.id: get_rival_tests_sort_key(candidate, passing) for candidate in contenders}
+    return Scores(keys, lambda candidate: describe_rival_tests(candidate, passing))
 
 
 def _score_by_weighted_votes(
-    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate],
+    _: int,
+    track_records: TrackRecords,
+    *,
+    count_authors: bool,
 ) -> Scores:
     keys: dict[str, SortKey] = {}
-    competing_groups = frozenset([candidate.group.key for candidate in contenders])
+    competing_groups = frozenset(candidate.group.key for candidate in contenders)
     support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
     for group in _group_identical_candidates(contenders):
-        pro, con = _collect_groups_for_and_against(group, competing_groups)
+        pro, con = collect_groups_for_and_against(
+            group, competing_groups, count_authors=count_authors
+        )
         support_by_digest[group[0].result] = group, pro, con
         weight = track_records.weights.weigh_approvals(
-            _list_trusted_group_strengths(pro)
-        ) + track_records.weights.weigh_rejections(_list_trusted_group_strengths(con))
-        # Ties are broken by rejections that carry no weight, and then by untrusted votes.
-        rejected = sum([strength for _, strength in _list_trusted_group_strengths(con)])
-        untrusted = _combine_group_strength(*pro[UNTRUSTED_GROUP]) if UNTRUSTED_GROUP in pro else 0
+            list_trusted_group_strengths(pro)
+        ) + track_records.weights.weigh_rejections(list_trusted_group_strengths(con))
+        # Ties are broken by rejections that carry no weight, and then by untrusted votes. In
+        # `support` those would outrank warnings and tests, so they are left out.
+        rejected = sum([strength for _, strength in list_trusted_group_strengths(con)])
+        has_untrusted = count_authors and UNTRUSTED_GROUP in pro
+        untrusted = combine_group_strength(*pro[UNTRUSTED_GROUP]) if has_untrusted else 0
         keys.update(
             dict.fromkeys([candidate.id for candidate in group], (weight, -rejected, untrusted))
         )
     group_count = len(set[str]().union(*[pro for _, pro, _ in support_by_digest.values()]))
-    descriptions: dict[str, str] = {}
 
     def describe(candidate: BallotCandidate) -> str:
-        if candidate.result not in descriptions:
-            descriptions[candidate.result] = _describe_support(
-                *support_by_digest[candidate.result], group_count, track_records
-            )
-        return descriptions[candidate.result]
+        group, pro, con = support_by_digest[candidate.result]
+        authors = group if count_authors else ()
+        return describe_support(authors, pro, con, group_count, track_records)
 
     return Scores(keys, describe)
 
 
-def _describe_support(
-    group: Sequence[BallotCandidate],
-    pro: GroupSupport,
-    con: GroupSupport,
-    group_count: int,
-    track_records: TrackRecords,
-) -> str:
-    """Describe which of the task's voter groups support a candidate, and how many reject it."""
-    weights = track_records.weights.approvals
-    order = sorted(pro.values(), key=lambda item: (-weights[item[0].number], item[0].key))
-    names: dict[str, list[str]] = {}
-    for item in group:
-        names.setdefault(item.group.key, []).append(item.name)
-    named = [
-        _format_group_name(voter_group, names.get(voter_group.key, ()), n)
-        for voter_group, n, _ in order[:LISTED_GROUPS_MAX]
-    ]
-    more = f" and {len(order) - LISTED_GROUPS_MAX} more" if len(order) > LISTED_GROUPS_MAX else ""
-    against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
-    rejected = f", with {format_count(against, 'vote')} against" if against else ""
-    participants = format_count(group_count, "participant")
-    return f"backed by {len(pro)} of {participants}: {', '.join(named)}{more}{rejected}"
-
-
-def _format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 1) -> str:
-    """Return a voter group's name with its track record, or a note that it is unverified."""
-    if voter_group.key == UNTRUSTED_GROUP:
-        return "untrusted devices"
-    # A family's key ends with its kind and name. A device's key is only its id.
-    name = authors[0] if authors else voter_group.key.partition(":")[2] or "a voter"
-    if voter_group.unverified and n > 1:
-        return f"{name} and {format_count(n - 1, 'other unverified name')}"
-    if not voter_group.judged:
-        return f"{name} (no track record)"
-    return f"{name} (right {voter_group.right} of {format_count(voter_group.judged, 'time')})"
-
-
-def _score_by_track_record(
-    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+def _score_by_support(
+    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
 ) -> Scores:
-    weights = track_records.weights.approvals
+    """Score by a reviewer's choices between pairs, and then by the votes of others."""
+    votes = _score_by_weighted_votes(contenders, number, track_records, count_authors=False)
+    passing = index_passing(contenders)
+    lost = {item.id: count_lost_reviews(item, passing) for item in contenders}
     return Scores(
-        {candidate.id: weights[candidate.group.number] for candidate in contenders},
-        lambda candidate: _format_group_name(candidate.group, (candidate.name,)),
+        {item.id: (-lost[item.id], votes.keys[item.id]) for item in contenders},
+        lambda item: (
+            f"{votes.describe(item)}, and behind in {format_count(lost[item.id], 'pair review')}"
+            if lost[item.id]
+            else votes.describe(item)
+        ),
     )
+
+
+def _estimate_author_accuracy(candidate: BallotCandidate) -> int:
+    """Return how often the author was right, times 2**16, by Laplace's rule of succession."""
+    return (candidate.group.right + 1) * ONE // (candidate.group.judged + 2)
 
 
 # --- counting votes ----------------------------------------------------------------------------
@@ -471,8 +420,19 @@ _ALL_RULES = (
     ),
     Rule(
         name="agreement",
-        prefers="the identical change produced by the most independent authors",
-        score=_score_by_identical_changes,
+        prefers="as similarity, then the identical change by the most independent authors",
+        score=_score_by_agreement,
+    ),
+    Rule(
+        name="similarity",
+        prefers="the source change closest to those of passing candidates of other model families",
+        score=_score_by_similarity,
+    ),
+    Rule(
+        name="rival_tests",
+        label="the other candidates' tests",
+        prefers="failing the tests of fewer passing candidates",
+        score=_score_by_rival_tests,
     ),
     Rule(
         name="size",
@@ -496,18 +456,48 @@ _ALL_RULES = (
     ),
     Rule(
         name="voices",
-        label="support",
+        label="the weight of authors and voters",
         prefers=(
             "more support from votes and identical changes, weighted by track record; correlated "
             "voters count once"
         ),
-        score=_score_by_weighted_votes,
+        score=partial(_score_by_weighted_votes, count_authors=True),
+    ),
+    Rule(
+        name="support",
+        prefers="a reviewer's choice, then more votes of others, weighted by track record",
+        score=_score_by_support,
     ),
     Rule(
         name="record",
         label="track record",
         prefers="the author with the better track record",
-        score=_score_by_track_record,
+        score=_make_scorer(
+            _estimate_author_accuracy,
+            lambda candidate: format_group_name(candidate.group, (candidate.name,)),
+        ),
+    ),
+    Rule(
+        name="trust",
+        prefers="a candidate from a trusted device",
+        score=_make_scorer(
+            lambda candidate: candidate.group.key != UNTRUSTED_GROUP,
+            lambda candidate: (
+                f"from {'an untrusted' if candidate.group.key == UNTRUSTED_GROUP else 'a trusted'}"
+                " device"
+            ),
+        ),
+    ),
+    Rule(
+        name="warnings",
+        prefers="fewer warnings",
+        score=_make_scorer(lambda candidate: -len(candidate.flags), _describe_warnings),
+    ),
+    Rule(
+        name="verified",
+        label="proof by a test",
+        prefers="a verified change",
+        score=_make_scorer(_is_verified, _describe_warnings),
     ),
     Rule(
         name="unflagged",
@@ -521,8 +511,8 @@ _ALL_RULES = (
 RULES: Mapping[str, Rule] = {rule.name: rule for rule in _ALL_RULES}
 ALIASES: Mapping[str, str] = {"calibrated": "voices"}
 """Former rule names that are still accepted."""
-DEFAULT_RULE = "checks > voices > record > unflagged > agreement"
-"""The rule for tasks that name none. docs/benchmarks/ranking.md compares it with the others."""
+DEFAULT_RULE = "checks > support > trust > warnings > rival_tests > similarity > verified > record"
+"""The rule for tasks that name none. docs/concepts/ranking.md gives the reasons for this order."""
 
 
 def count_effective_voters(candidate: BallotCandidate) -> int:

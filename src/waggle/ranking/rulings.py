@@ -59,11 +59,16 @@ CREATE TABLE ruling(task TEXT, operator TEXT, made INTEGER NOT NULL, id TEXT NOT
 CREATE TABLE verdict(task TEXT, candidate TEXT, operator TEXT, made INTEGER NOT NULL,
   rejects INTEGER NOT NULL, id TEXT NOT NULL, reason TEXT NOT NULL,
   PRIMARY KEY(task, candidate, operator)) WITHOUT ROWID;
+CREATE TABLE past_decision(id TEXT PRIMARY KEY, task TEXT NOT NULL, candidate TEXT,
+  rejects INTEGER NOT NULL, made INTEGER NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
 """
-"""Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`)."""
+"""Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`), and every
+decision ever made, so that track records can be computed as they were at an earlier time.
+"""
 DIGESTS: Mapping[str, str] = {
     "ruling": "SELECT * FROM ruling ORDER BY task, operator",
     "verdict": "SELECT * FROM verdict ORDER BY task, candidate, operator",
+    "past_decision": "SELECT * FROM past_decision ORDER BY id",
 }
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW ruling AS SELECT * FROM main.ruling
@@ -99,11 +104,15 @@ def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejecti
         if not tables.is_signed_by_operator(body, body.get_bytes_to_sign(tables.space)):
             continue
         tasks.add(body.task)
+        rejects = int(isinstance(body, Rejection))
+        tables.db.execute(
+            "INSERT OR IGNORE INTO past_decision VALUES(?,?,?,?,?,?)",
+            (entry.id, body.task, body.candidate, rejects, body.made, entry.at),
+        )
         if isinstance(body, Ruling):
             row = (body.task, body.operator, body.made, entry.id, body.candidate, body.reason)
             tables.db.execute(_UPSERT_RULING, row)
         if body.candidate is not None:
-            rejects = int(isinstance(body, Rejection))
             key = (body.task, body.candidate, body.operator)
             tables.db.execute(
                 _UPSERT_CANDIDATE_DECISION, (*key, body.made, rejects, entry.id, body.reason)
@@ -167,11 +176,22 @@ def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:
     return int(row[0] or 0)
 
 
-def get_first_decision_times(db: sqlite3.Connection) -> dict[str, int]:
-    """Return the timestamp of the first ruling or rejection for each task that has one."""
-    query = """SELECT task, min(made) << 16 FROM (SELECT task, made FROM ruling
-      UNION ALL SELECT task, made FROM verdict WHERE rejects) GROUP BY task"""
-    return dict(db.execute(query).fetchall())
+class PastDecision(Struct, frozen=True):
+    """A ruling or a rejection, which a later one may have replaced."""
+
+    candidate: str | None
+    rejects: int
+    made: int
+
+
+def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[PastDecision]]:
+    """Return the decisions that were logged up to the timestamp `until` by task, oldest first."""
+    decisions: dict[str, list[PastDecision]] = {}
+    query = """SELECT task, candidate, rejects, made FROM past_decision WHERE at <= ?
+      ORDER BY made, rejects, id"""
+    for task, *fields in db.execute(query, (until,)):
+        decisions.setdefault(task, []).append(PastDecision(*fields))
+    return decisions
 
 
 def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

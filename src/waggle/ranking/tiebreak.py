@@ -19,6 +19,7 @@ from msgspec import Struct
 from waggle.log.entry import Body, Entry, Id
 from waggle.log.statements import SignedStatement
 from waggle.ranking.candidates import ShortText
+from waggle.ranking.checks import NEVER
 from waggle.view.view import (
     Tables,
     build_name_id_sql,
@@ -175,22 +176,22 @@ class GradedValue(Struct, frozen=True, gc=False):
 
 
 def grade_values_against_answers(
-    db: sqlite3.Connection, tasks: Mapping[int, str]
+    db: sqlite3.Connection, tasks: Mapping[int, str], until: int = NEVER
 ) -> list[GradedValue]:
     """Compare candidates' values with the answers. `tasks` maps candidate numbers to task ids.
 
     The latest operator answer applies, or else the latest answer of a judge on the device that
-    measured the value.
+    measured the value. Answers given after the timestamp `until` are ignored.
     """
     rows = db.execute(
         f"""SELECT g.candidate, d.text, g.call, g.value = a.value, a.signed, g.at
-        FROM json_each(?) j JOIN given g ON g.candidate = CAST(j.key AS INTEGER)
+        FROM json_each(?1) j JOIN given g ON g.candidate = CAST(j.key AS INTEGER)
         JOIN answer a ON a.task = j.value AND a.call = g.call AND a.id = (
           SELECT b.id FROM answer b WHERE b.task = j.value AND b.call = g.call
-            AND (b.signed OR b.device = g.device)
+            AND (b.signed OR b.device = g.device) AND b.made <= ?2 >> 16
           ORDER BY b.signed DESC, b.made DESC, b.id DESC LIMIT 1)
         {build_name_join_sql("d", "g.device")}""",
-        (encode_json_object(tasks),),
+        (encode_json_object(tasks), until),
     )
     return [GradedValue(*row) for row in rows]
 

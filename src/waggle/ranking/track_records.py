@@ -13,6 +13,8 @@ from msgspec import Struct
 
 from waggle.ranking import candidates, checks, rulings, tiebreak, votes
 from waggle.ranking.candidates import AuthoredCandidate
+from waggle.ranking.checks import NEVER
+from waggle.ranking.rulings import PastDecision
 from waggle.ranking.voter_weights import (
     ESTABLISHED_RECORD_MIN,
     OutcomeTotals,
@@ -99,13 +101,15 @@ def compute_track_records(
 ) -> TrackRecords:
     """Compute the voter groups and their weights for a reader who trusts these replicas.
 
-    Outcomes on `excluded_task` are ignored, because the weights are used to rank that task.
+    Outcomes on `excluded_task` are ignored, because the weights are used to rank that task. So is
+    everything after its newest candidate, so that later tasks cannot reorder a finished race.
     """
     limit = CANDIDATES_MAX // max(1, len(trusted_replicas)) + 1
-    latest = candidates.list_latest_by_replica(db, trusted_replicas, limit)
+    until = candidates.get_latest_time(db, excluded_task, trusted_replicas) or NEVER
+    latest = candidates.list_latest_by_replica(db, trusted_replicas, limit, until)
     recent = [item for item in latest if item.task != excluded_task]
     recent.sort(key=lambda item: (item.at, item.id))
-    outcomes, known_since = _determine_candidate_correctness(db, recent, trusted_replicas)
+    outcomes, known_since = _determine_candidate_correctness(db, recent, trusted_replicas, until)
     judged = [item for item in recent if item.number in outcomes]
     recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
     cast_votes = [
@@ -166,9 +170,9 @@ def list_recent_candidate_outcomes(
     db: sqlite3.Connection, trusted_replicas: frozenset[str]
 ) -> list[JudgedCandidate]:
     """Return the outcomes of the recent candidates of trusted devices, oldest first."""
-    recent = candidates.list_latest_by_replica(db, trusted_replicas, SHOWN_MAX)
+    recent = candidates.list_latest_by_replica(db, trusted_replicas, SHOWN_MAX, NEVER)
     recent.sort(key=lambda candidate: (candidate.at, candidate.id))
-    outcomes, _ = _determine_candidate_correctness(db, recent, trusted_replicas)
+    outcomes, _ = _determine_candidate_correctness(db, recent, trusted_replicas, NEVER)
     authors = lookup_interned_names(db, {candidate.author for candidate in recent})
     confidences = candidates.get_confidences(db, outcomes)
     return [
@@ -210,44 +214,50 @@ class _HistoryBuilder:
 
 
 def _determine_candidate_correctness(
-    db: sqlite3.Connection, recent: Sequence[AuthoredCandidate], trusted_replicas: frozenset[str]
+    db: sqlite3.Connection,
+    recent: Sequence[AuthoredCandidate],
+    trusted_replicas: frozenset[str],
+    until: int,
 ) -> tuple[dict[int, bool], dict[int, int]]:
-    """Return whether each candidate was right, and since when that has been known.
+    """Return whether each candidate was known to be right at `until`, and since when.
 
-    A ruling for a candidate overrides test results, which override a ruling against it. A candidate
-    that was published after its task had a correct one may be a copy, so it says nothing about its
-    author. If a worker accepted a candidate while unrelated bugs still failed the tests, only the
-    tests that it breaks count against it.
+    Only a person's decisions and answers and hidden tests tell: an agent can run the visible tests
+    until they pass. A ruling for a candidate overrides test results, which override a ruling
+    against it. A candidate that was published after its task had a correct one may be a copy, so it
+    says nothing about its author.
     """
-    ruled_since = rulings.get_first_decision_times(db)
+    decisions = rulings.read_past_decisions(db, until)
     passed: dict[int, bool] = {}
     known_since: dict[int, int] = {}
-    accepted = {item.number for item in recent if item.worked > 1}
     test_runs = [
-        (number, get_writer_replica(checker), failed and (breaks or number not in accepted), at)
-        for number, checker, failed, breaks, at in checks.read_test_runs(
+        (number, get_writer_replica(checker), failed, at)
+        for number, checker, failed, is_hidden, at in checks.read_test_runs(
             db, {item.number: item.author for item in recent}
         )
+        if is_hidden
     ]
-    graded = tiebreak.grade_values_against_answers(db, {item.number: item.task for item in recent})
+    tasks = {item.number: item.task for item in recent}
     test_runs += [
-        (item.candidate, item.device, not item.right, item.at) for item in graded if item.signed
+        (item.candidate, item.device, not item.right, item.at)
+        for item in tiebreak.grade_values_against_answers(db, tasks, until)
+        if item.signed
     ]
     for number, replica, failed, at in test_runs:
-        if replica in trusted_replicas:
+        if replica in trusted_replicas and at <= until:
             passed[number] = passed.get(number, True) and not failed
             known_since[number] = min(known_since.get(number, at), at)
     outcomes: dict[int, bool] = {}
     solved: dict[str, int] = {}
+    digests = {item.id: item.result for item in recent}
     for item in recent:
-        right = True if item.ruled == 1 else passed.get(item.number, False if item.ruled else None)
+        task_decisions = decisions.get(item.task, [])
+        ruled = _replay_decisions(item, task_decisions, digests)
+        right = ruled or passed.get(item.number, ruled)
         if right is None:
             continue
         outcomes[item.number] = right
-        known_at = min(
-            known_since.get(item.number, ruled_since.get(item.task, 0)),
-            ruled_since.get(item.task, 1 << 63),
-        )
+        ruled_at = task_decisions[0].made << 16 if task_decisions else NEVER
+        known_at = min(known_since.get(item.number, NEVER), ruled_at)
         known_since[item.number] = known_at
         if right:
             solved[item.task] = min(solved.get(item.task, known_at), known_at)
@@ -255,3 +265,18 @@ def _determine_candidate_correctness(
     for item in late:
         outcomes.pop(item.number, None)
     return outcomes, known_since
+
+
+def _replay_decisions(
+    candidate: AuthoredCandidate, decisions: Sequence[PastDecision], digests: Mapping[str, str]
+) -> bool | None:
+    """Return whether `decisions` chose a candidate's change, or None if they do not cover it."""
+    is_rejected = {decision.candidate: decision.rejects for decision in decisions}
+    if is_rejected.get(candidate.id):
+        return False
+    ruling = next((item for item in reversed(decisions) if not item.rejects), None)
+    if ruling is None or is_rejected[ruling.candidate]:
+        return None
+    if digests.get(ruling.candidate or "") == candidate.result:
+        return True
+    return False if candidate.at >> 16 <= ruling.made else None

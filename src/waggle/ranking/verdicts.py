@@ -46,6 +46,8 @@ class Verdict(Model, frozen=True, kw_only=True):
     """Existing tests that fail, vanish or are skipped because of the change."""
     failing_tests: Names = ()
     """Tests that fail with the change and count against it."""
+    broken_tests: Names = ()
+    """Existing tests that pass without the change and, as they were written, fail with it."""
     already_failing: Names = ()
     """Tests that fail both with and without the change."""
     edited_tests: Names = ()

@@ -12,8 +12,8 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        17,
-        "b23eca8f",
+        18,
+        "5f261404",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),

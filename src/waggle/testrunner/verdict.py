@@ -212,6 +212,7 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
         return replace(
             _make_verdict("failed", f"{reason}, as without the change" if is_shared else reason),
             failing_tests=_limit_names(failures),
+            broken_tests=_limit_names(failures & base.passing),
             shares_target_failure=is_shared,
         )
     if problem := explain_invalid_run(base, own):
@@ -263,8 +264,9 @@ def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
 def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
     name = _select_old_harness_run_name(evidence)
     if name != "base" and (lost := _list_lost_tests(evidence, _get_run(evidence, name))):
-        return _make_needs_review_verdict(
-            f"changes expected behaviour: {_format_names(lost)}", lost
+        return replace(
+            _make_needs_review_verdict(f"changes expected behaviour: {_format_names(lost)}", lost),
+            broken_tests=_limit_names(lost & _get_run(evidence, name).failing),
         )
     return None
 

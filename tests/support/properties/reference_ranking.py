@@ -13,6 +13,7 @@ from hashlib import blake2b
 from waggle.log.entry import Entry
 from waggle.ranking.candidates import Candidate, get_agent_family
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.ranking.comparisons import Comparison
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import VerdictRecord
@@ -33,6 +34,7 @@ class Recount:
         """The voter group of each candidate's author, as the reader sees it."""
         self.votes = [e for e in unique if isinstance(e.body, Vote)]
         self.checks = [e for e in unique if isinstance(e.body, Check)]
+        self.comparisons = [(e, e.body) for e in unique if isinstance(e.body, Comparison)]
         self.verdict_records = [e for e in unique if isinstance(e.body, VerdictRecord)]
         self.rulings = [
             e
@@ -280,7 +282,7 @@ class Recount:
         has_failed = failed or kind == "failed"
         tier = 0 if has_failed else 4 if ran_all else 3
         if kind == "needs_review" and not is_wrong:
-            tier = 1 if failed else 2
+            tier = 0 if failed else 2  # no generated run fixes or breaks a test
         tested = (-1 if self.failed_in(entry.id, MUTATED_TESTS) else tier, 0, 0, passed, -failed)
         keys: dict[str, Callable[[], Key]] = {
             "newest": lambda: entry.at,
@@ -291,12 +293,60 @@ class Recount:
             "first_pass": lambda: -max(passes) if passed and not has_failed else -(2**63),
             "threshold": lambda: int(self.ups(entry.id) >= number),
             "ahead": lambda: int(self.ups(entry.id) - max(other_approvals, default=0) >= number),
-            "agreement": lambda: sum(131072 - (131072 >> n) for n in authors),
+            "agreement": lambda: (
+                self.sum_similarities(entry),
+                sum(131072 - (131072 >> n) for n in authors),
+            ),
+            "similarity": lambda: self.sum_similarities(entry),
+            "rival_tests": lambda: self.score_rival_tests(entry),
+            "trust": lambda: 1,
+            "warnings": lambda: -len(_candidate(entry).flags),
+            "verified": lambda: kind == "verified",
             "size": lambda: -_candidate(entry).size,
             "confidence": lambda: -1 if confidence is None else confidence,
             "unflagged": lambda: (-len(_candidate(entry).flags), kind == "verified"),
         }
         return keys[rule]()
+
+    def list_passing_rivals(self, entry: Entry) -> list[tuple[Entry, Comparison | None]]:
+        """Return the other candidates that are in the running, each with its comparison."""
+        task, rivals = _candidate(entry).task, []
+        for rival in self.contenders(task):
+            is_out = self.passed_and_failed(rival.id)[1] or rival.id in self.rejected(task)
+            if rival is entry or is_out or self.find_verdict_kind(rival) == "failed":
+                continue
+            latest = {
+                e.replica: (
+                    bool(body.first_failed) + bool(body.second_failed),
+                    e.at,
+                    e.replica,
+                    body,
+                )
+                for e, body in sorted(self.comparisons, key=lambda item: item[0].at)
+                if {body.first, body.second} == {entry.id, rival.id}
+            }
+            rivals.append((rival, max(latest.values())[-1] if latest else None))
+        return rivals
+
+    def sum_similarities(self, entry: Entry) -> int:
+        """Sum the similarity to the nearest passing candidate of each other voter group."""
+        by_group: dict[str, list[int]] = defaultdict(list)
+        for rival, pair in self.list_passing_rivals(entry):
+            is_same = _candidate(rival).result == _candidate(entry).result
+            by_group[self.voter_groups[rival.id]].append(
+                100 if is_same else pair.similarity if pair else 0
+            )
+        by_group.pop(self.voter_groups[entry.id], None)
+        return sum(map(max, by_group.values()))
+
+    def score_rival_tests(self, entry: Entry) -> Key:
+        """Count against a candidate its one-sided failures, and then its disagreements."""
+        mutual = [
+            bool(pair.first_failed and pair.second_failed)
+            for _, pair in self.list_passing_rivals(entry)
+            if pair and (pair.first_failed if pair.first == entry.id else pair.second_failed)
+        ]
+        return -mutual.count(False), -mutual.count(True)
 
     def find_verdict_kind(self, candidate: Entry) -> str | None:
         """Return the kind of the latest verdict, which may be in the candidate's own entry."""

@@ -128,6 +128,10 @@ PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
     ("size", {"size": 9}, {"size": 10}, "9 bytes vs. 10 bytes"),
     ("confidence", {"confidence": 0}, {}, "0% stated confidence vs. no confidence stated"),
     ("voices", {"votes": (make_tally(1),)}, {}, "backed by 2 of 3 participants: "),
+    ("support", {"votes": (make_tally(1),)}, {}, "1 of 1 participant: v (no track record) vs. "),
+    ("trust", {}, {"group": VoterGroup("strangers")}, "vs. from an untrusted device"),
+    ("warnings", {}, {"flags": ("edits a test",)}, "no warnings vs. 1 warning"),
+    ("verified", {"verdict": Verdict(kind="verified")}, {}, "verified with no warnings vs. "),
     ("unflagged", {}, {"flags": ("edits a test",)}, "no warnings vs. 1 warning"),
     (
         "record",
@@ -157,9 +161,9 @@ def test_each_rule_ranks_the_better_candidate_first_and_explains_why(
 
 
 def test_preference_table_covers_every_rule() -> None:
-    """The exception is `agreement`, which needs more than two candidates and is tested next."""
+    """The exceptions compare candidates with each other, and are tested on their own."""
     assert {str(parse_rule_expression(rule)[0]).partition("(")[0] for rule, *_ in PREFERENCES} == (
-        set(RULES) - {"agreement"}
+        set(RULES) - {"agreement", "similarity", "rival_tests"}
     )
 
 
@@ -226,7 +230,7 @@ def test_good_track_record_beats_two_bad_ones() -> None:
         ),
         track_records=track_records,
     )
-    outcome = rank_candidates(ballot, parse_rule_expression(DEFAULT_RULE))
+    outcome = rank_candidates(ballot, parse_rule_expression("voices"))
     assert outcome.places[0].candidate.id == C
     assert outcome.said == "cc leads, backed by 1 of 3 participants: cc (right 20 of 20 times)"
 
@@ -326,7 +330,7 @@ def test_identical_candidate_is_not_described_as_runner_up() -> None:
         Ballot("t", (*twins, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
     )
     assert outcome.places[0].reason == "identical to the next candidate"
-    assert outcome.said.startswith("aa leads, backed by 2 of 3 participants: ")
+    assert outcome.said == "aa and bb agree: they made the same change"
     assert "as good" not in outcome.said
     assert (
         "as good"
@@ -363,7 +367,7 @@ def test_newcomer_rejections_have_no_weight_but_break_ties() -> None:
         ]
         outcome = rank_candidates(Ballot("t", tuple(both)), parse_rule_expression(DEFAULT_RULE))
         assert outcome.places[1].candidate.id == rejected
-        assert outcome.places[0].reason.endswith(" (no track record), with 3 votes against")
+        assert outcome.places[0].reason.endswith("backed by no voter, with 3 votes against")
     liked = make_candidate(C, votes=(make_tally(1), crowd))
     assert rank_ids(DEFAULT_RULE, liked, make_candidate(B))[0] == C
 

@@ -10,7 +10,7 @@ from waggle.log.entry import Agent
 from waggle.ranking import ballot, candidates
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.candidates import Candidate
-from waggle.ranking.checks import MUTATED_TESTS, Check
+from waggle.ranking.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS, Check
 from waggle.ranking.rules import get_test_result_sort_key
 from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
@@ -21,6 +21,7 @@ from waggle.workqueue.scheduling import leaderboard
 
 RACE = Agent(name="waggle-race")
 CLAUDE, CODEX = Agent(name="claude", model="m"), Agent(name="codex")
+HIDDEN = f"{HIDDEN_TEST_LABEL} 1"
 
 
 def add_task(space: LocalSpace, title: str = "x") -> str:
@@ -56,7 +57,7 @@ def space_with_records(space: LocalSpace) -> LocalSpace:
         good = [publish_candidate(space, task, agent, "a", raced=True) for agent in (CLAUDE, CODEX)]
         bad = publish_candidate(space, task, Agent(name="other", model="o"), "b", raced=True)
         for candidate in (*good, bad):
-            record_test_run(space, candidate, int(candidate == bad))
+            record_test_run(space, candidate, int(candidate == bad), HIDDEN)
     return space
 
 
@@ -107,10 +108,10 @@ def test_race_agents_candidates_and_votes_cannot_be_replaced_from_outside(
 def test_changing_a_vote_does_not_erase_a_mistake(space: LocalSpace) -> None:
     first, second = add_task(space, "1"), add_task(space, "2")
     wrong = publish_candidate(space, first, CODEX, "a", raced=True)
+    space.append(Draft(body=Vote(candidate=wrong, score=100, raced=True)), CLAUDE)
+    record_test_run(space, wrong, 1, HIDDEN)
     other = publish_candidate(space, second, CODEX, "b", raced=True)
-    for candidate in (wrong, other):
-        space.append(Draft(body=Vote(candidate=candidate, score=100, raced=True)), CLAUDE)
-    record_test_run(space, wrong, 1)
+    space.append(Draft(body=Vote(candidate=other, score=100, raced=True)), CLAUDE)
     (before,) = get_candidate(space, other).votes
     assert before.group.judged == 1
     again = Agent(name=CLAUDE.name, model="another")
@@ -182,8 +183,7 @@ def test_invented_names_and_new_keys_cannot_outvote_a_race_agent(world: World) -
     here.discover_logs()
     assert here.refresh_view().execute("SELECT count(*) FROM vote").fetchone() == (70,)
     outcome = leaderboard.rank_candidates(here, task)
-    assert outcome.winner is not None
-    assert outcome.winner.id == good
+    assert outcome.places[0].by == "lot"
     assert get_candidate(here, good).checks.failed == 0
 
 
@@ -219,7 +219,8 @@ def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) 
     outcome = leaderboard.rank_candidates(here, task)
     assert len(outcome.places) == 21, "precondition"
     assert outcome.places[0].candidate.id == good
-    assert outcome.said == "claude leads, backed by 1 of 2 participants: claude (no track record)"
+    assert outcome.said == "claude leads"
+    assert outcome.finding.level is None
 
 
 def test_untrusted_candidate_does_not_win_an_unsolved_task(world: World) -> None:
@@ -248,10 +249,10 @@ def test_many_variants_of_a_correct_candidate_count_once(space: LocalSpace) -> N
     for n in range(5):
         body = Candidate(task=first, result=f"{n:032}", raced=True, blind=True, supersedes=before)
         before = space.append(Draft(body=body), CLAUDE).id
-        record_test_run(space, before, 0)
+        record_test_run(space, before, 0, HIDDEN)
     # Nobody else can undo that.
     fake = Candidate(task=first, result="f" * 32, supersedes=before)
-    record_test_run(space, space.append(Draft(body=fake), CLAUDE).id, 1)
+    record_test_run(space, space.append(Draft(body=fake), CLAUDE).id, 1, HIDDEN)
     group = get_candidate(space, publish_candidate(space, second, CLAUDE, "a", raced=True)).group
     assert (group.right, group.judged) == (1, 1)
 
@@ -306,27 +307,26 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
         ) is is_flagged
 
 
-def test_track_record_ignores_failures_from_other_tasks_bugs(space: LocalSpace) -> None:
-    """A worker accepts a change that passes its task's test while other bugs fail the suite."""
-    for number in range(6):
-        task = add_task(space, str(number))
-        for by, breaks in ((CODEX, 1), (CLAUDE, 0)):
-            candidate = Candidate(
-                task=task,
-                text=by.name,
-                result=f"{breaks}" * 64,
-                raced=True,
-                on=(),
-                passed=not breaks,
-            )
-            result = space.append(Draft(body=candidate), by).id
-            check = Check(
-                candidate=result, command="t", environment="e", exit=1, exam=True, breaks=breaks
-            )
-            space.append(Draft(body=check), RACE)
-    task = add_task(space)
-    groups = [
-        get_candidate(space, publish_candidate(space, task, by, "a", raced=True)).group
-        for by in (CLAUDE, CODEX)
-    ]
-    assert [(group.right, group.judged) for group in groups] == [(6, 6), (0, 6)]
+def test_visible_tests_make_no_track_record(space: LocalSpace) -> None:
+    record_test_run(space, publish_candidate(space, add_task(space), CODEX, "a", raced=True), 1)
+    later = publish_candidate(space, add_task(space, "later"), CODEX, "a", raced=True)
+    assert get_candidate(space, later).group.judged == 0
+
+
+def test_later_outcomes_do_not_reorder_a_finished_race(space: LocalSpace) -> None:
+    def race(title: str) -> tuple[str, list[str]]:
+        task = add_task(space, title)
+        agents = {"a": CLAUDE, "b": CODEX}
+        return task, [
+            publish_candidate(space, task, agents[key], key, raced=True) for key in agents
+        ]
+
+    _, earlier = race("earlier")
+    task, _ = race("finished")
+    before = leaderboard.load_ballot(space, task)
+    for claude, codex in (earlier, race("later")[1]):
+        record_test_run(space, claude, 1, HIDDEN)
+        record_test_run(space, codex, 0, HIDDEN)
+    assert leaderboard.load_ballot(space, task) == before
+    first = leaderboard.rank_candidates(space, race("next")[0]).places[0]
+    assert (first.candidate.name, first.by) == ("codex", "record")

@@ -11,6 +11,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking import candidates, checks
+from waggle.ranking.checks import HIDDEN_TEST_LABEL
 from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import read_cache_file, write_private_file
@@ -18,8 +19,6 @@ from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
 
-HIDDEN_TEST_LABEL = "kept-back test"
-"""Replaces a hidden test's command in the log. Every version matches it, so it must not change."""
 _SAVED_FILE = "hidden-tests.json"
 
 

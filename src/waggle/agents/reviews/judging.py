@@ -14,11 +14,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.reviews import hidden_tests
-from waggle.agents.reviews.hidden_tests import HIDDEN_TEST_LABEL
 from waggle.agents.runs.submission import format_unfinished_reason
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.ranking.checks import MUTATED_TESTS
+from waggle.ranking.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
