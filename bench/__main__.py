@@ -20,6 +20,7 @@ BENCHMARKS = {
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),
     "question": ("ranking.question", "the value of one tie-breaking question"),
+    "comparison-cpu": ("ranking.cpu", "the CPU time of comparing the candidates of a race"),
     "projects": ("projects", "races in third-party projects, without configuration"),
     "clients": ("clients", "real coding clients against a scripted model"),
     "shared-files": ("shared_files", "lines lost when several programs edit one file"),

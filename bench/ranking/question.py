@@ -201,7 +201,8 @@ def measure_task(
     tests = f"from solution import {name}\ndef test():\n" + "".join(
         f"    assert {call} == {value}\n" for call, value in shown
     )
-    calls = [str(item) for item in inputs.find_calls_in_tests([tests], {"solution"})]
+    found = inputs.find_calls_in_tests([tests], lambda module, _: module == "solution")
+    calls = [str(item) for item in found]
     pairs = [(program, call) for program in ["0", *right] for call in calls]
     values = workspace.evaluate(
         commit, [("gives", f"{program}, {call!r}") for program, call in pairs]

@@ -53,6 +53,7 @@ mutation_check       detects code that fools the tests
 mutated_tests        rewrites tests to expect wrong values
 contenders           lists the pairs of candidates that remain to be compared
 cross_tests          runs the tests that one candidate changed on another's code
+call_sources         chooses the files that are searched for calls
 differential         finds an input on which tied candidates disagree
 untested             finds the parts of a project that no test covers
 relative_paths       rebases commands and globs from a subdirectory to the repository root

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from itertools import groupby
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -16,13 +17,13 @@ from waggle.ranking import candidates, tiebreak
 from waggle.ranking.tiebreak import Question, Value, find_best_question
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
-from waggle.testrunner import checkout, recording, runner, shared_ports
+from waggle.testrunner import baselines, checkout, recording, runner, shared_ports
+from waggle.testrunner.call_sources import collect_sources
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.calls import (
     NO_VALUE,
     Language,
     ProbeOutput,
-    Sources,
     TestCall,
     parse_call,
     parse_probe_output,
@@ -30,7 +31,7 @@ from waggle.testrunner.ecosystems.calls import (
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.text import format_count
 from waggle.worktree import run_dirs
-from waggle.worktree.commits import SUBMODULE, list_file_changes, read_blobs
+from waggle.worktree.commits import SUBMODULE, list_file_changes
 
 LANGUAGES = {
     ecosystem.probe_language.name: ecosystem.probe_language
@@ -42,9 +43,8 @@ PROBE_TIMEOUT_S = 120.0
 ROUNDS_MAX = 40
 """Maximum number of probe runs. A call that kills the probe or does not compile forces a restart.
 """
-TEST_FILES_MAX = 300
-"""Maximum number of test files that are searched for calls."""
 READ_BYTES_MAX = 32 << 20
+MTIME_RESOLUTION_S = 1.0
 
 
 class OpenQuestion(Struct, frozen=True):
@@ -107,49 +107,45 @@ class CallComparison(Struct, frozen=True):
 
 async def run_calls_on_all_candidates(
     env: TestEnvironment,
+    space: LocalSpace,
     task: Task,
     commits_by_candidate: Mapping[str, str],
     directory: str,
-    logs: str,
     report_progress: Callable[[str], None],
 ) -> CallComparison:
     """Make the same calls on every candidate and return their values.
 
     Raise `not_found`, with the reason, if no call distinguishes the candidates.
     """
-    base = task.body.base or ""
-    sources = await asyncio.to_thread(
-        _collect_sources, env.repository, base, list(commits_by_candidate.values())
-    )
-    if not sources:
-        *titles, last = (item.title for item in LANGUAGES.values())
-        raise _build_no_question_error(
-            f"they do not change any {', '.join(titles)} or {last} files"
-        )
-    calls = [
-        item
-        for language, language_sources in sources
-        for item in language.find_calls(language_sources)
-    ]
-    if not calls:
-        raise _build_no_question_error("no test calls the changed code with literal arguments")
+    base, count = task.body.base or "", len(commits_by_candidate)
     report_progress(
-        f"{len(commits_by_candidate)} candidates pass all tests; comparing them on "
-        f"{format_count(len(calls), 'input')}"
+        f"{count} candidates are tied; searching the tests for inputs to compare them on"
     )
+    reported = [
+        name
+        for run in baselines.load_baseline(space, task.id).values()
+        for name in (run.results.outcomes if run.results else ())
+    ]
+    calls = await asyncio.to_thread(
+        _find_calls, env.repository, base, list(commits_by_candidate.values()), reported
+    )
+    logs = space.get_run_path(task.id)
+    os.makedirs(logs, exist_ok=True)
+    env = await _warm_up_base(env, base, calls, task.body.tests, f"{directory}-base", logs)
     slots = asyncio.Semaphore(os.cpu_count() or 1)
 
     async def probe_all(numbered_calls: Mapping[int, TestCall]) -> dict[str, ProbeOutput]:
-        async def probe_one(candidate: str, commit: str) -> ProbeOutput:
+        async def probe_one(number: int, candidate: str, commit: str) -> ProbeOutput:
             async with slots:
+                inputs = format_count(len(numbered_calls), "input")
+                report_progress(f"trying {inputs} on candidate {number} of {count}")
                 probe_dir = f"{directory}-{candidate[:12]}"
                 return await run_calls_on_candidate(
                     env, commit, numbered_calls, task.body.tests, probe_dir, logs
                 )
 
-        gathered = await asyncio.gather(
-            *(probe_one(*entry) for entry in commits_by_candidate.items())
-        )
+        numbered = enumerate(commits_by_candidate.items(), 1)
+        gathered = await asyncio.gather(*(probe_one(number, *item) for number, item in numbered))
         return dict(zip(commits_by_candidate, gathered, strict=True))
 
     outputs = await probe_all(dict(enumerate(calls)))
@@ -177,45 +173,70 @@ def _build_no_question_error(reason: str) -> WaggleError:
     )
 
 
-def _collect_sources(
-    repository: Repository, base: str, candidate_commits: Sequence[str]
-) -> list[tuple[Language, Sources]]:
-    """Return the changed source files and the test files of all candidates, by language."""
-    files = checkout.read_tree_entries(repository, base)
+def _find_calls(
+    repository: Repository, base: str, commits: Sequence[str], reported: Sequence[str]
+) -> list[TestCall]:
+    """Return the calls to compare `commits` on, or raise `not_found` if none reaches their changes.
+
+    `reported` are the names of the tests that ran on `base`.
+    """
+    files = {
+        path: file.blob
+        for path, file in checkout.read_tree_entries(repository, base).items()
+        if file.mode != SUBMODULE
+    }
     changes = {
         (change.path, change.blob)
-        for commit in candidate_commits
+        for commit in commits
         for change in list_file_changes(repository, base, commit)
         if change.is_regular_file
     }
-    collected = []
-    for language in LANGUAGES.values():
-        language_changes = [
-            change for change in sorted(changes) if language.files.search(change[0])
-        ]
-        changed = [change for change in language_changes if not language.tests.search(change[0])]
-        if changed:
-            tests = [
-                (path, file.blob)
-                for path, file in sorted(files.items())
-                if language.tests.search(path) and file.mode != SUBMODULE
-            ]
-            tests = [
-                *tests[:TEST_FILES_MAX],
-                *(change for change in language_changes if change not in changed),
-            ]
-            sources = Sources(
-                paths=frozenset(files) | {path for path, _ in changed},
-                changed=_read_texts(repository, changed),
-                tests=_read_texts(repository, tests),
-            )
-            collected.append((language, sources))
-    return collected
+    searched = [
+        (language, sources)
+        for language in LANGUAGES.values()
+        if (sources := collect_sources(repository, language, files, sorted(changes), reported))
+    ]
+    if not searched:
+        *titles, last = (item.title for item in LANGUAGES.values())
+        raise _build_no_question_error(
+            f"they do not change any {', '.join(titles)} or {last} files"
+        )
+    calls = [call for language, sources in searched for call in language.find_calls(sources)]
+    if not calls:
+        count = len({path for _, sources in searched for path, _ in sources.tests})
+        raise _build_no_question_error(
+            "no test calls the changed code with literal arguments "
+            f"(searched {format_count(count, 'test file')})"
+        )
+    return calls
 
 
-def _read_texts(repository: Repository, files: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    texts = read_blobs(repository, [blob for _, blob in files])
-    return [(path, texts[blob].decode(errors="replace")) for path, blob in files]
+async def _warm_up_base(
+    env: TestEnvironment,
+    base: str,
+    calls: Sequence[TestCall],
+    commands: Sequence[str],
+    directory: str,
+    logs: str,
+) -> TestEnvironment:
+    """Return `env` with a checkout of `base` that has loaded the code of `calls`, if it is large.
+
+    The candidates are layered over it and reuse what the interpreter cached, which is most of the
+    cost of loading. No candidate's code can write to it.
+    """
+    # Test runs use the existing shared checkout, so nothing may run in that one.
+    env = await runner.add_shared_checkout(replace(env, shared_checkout=None), base, directory)
+    if env.shared_checkout and _can_layer(calls):
+        one_per_location = dict(enumerate({call.location: call for call in calls}.values()))
+        await _run_calls_in_worktree(env, env.shared_checkout, one_per_location, commands, logs)
+        # A cache may identify a source file by its size and the second in which it was written.
+        await asyncio.sleep(MTIME_RESOLUTION_S)
+    return env
+
+
+def _can_layer(calls: Iterable[TestCall]) -> bool:
+    """Return whether the probes of `calls` can be written without the complete checkout."""
+    return not any(LANGUAGES[call.language].compiled_suffix for call in calls)
 
 
 # --- probing one candidate ---------------------------------------------------------------------
@@ -230,8 +251,22 @@ async def run_calls_on_candidate(
     logs: str,
 ) -> ProbeOutput:
     """Run `calls` on `commit` and return their values by call index."""
-    worktree = await runner.check_out_commit(env, directory, commit)
-    log = os.path.join(logs, f"{os.path.basename(directory)}.log")
+    lower = env.shared_checkout if _can_layer(calls.values()) else None
+    worktree = await runner.check_out_commit(env, directory, commit, lower)
+    try:
+        return await _run_calls_in_worktree(env, worktree, calls, commands, logs)
+    finally:
+        await asyncio.to_thread(run_dirs.remove_run_dir, directory)
+
+
+async def _run_calls_in_worktree(
+    env: TestEnvironment,
+    worktree: run_dirs.Worktree,
+    calls: Mapping[int, TestCall],
+    commands: Sequence[str],
+    logs: str,
+) -> ProbeOutput:
+    log = os.path.join(logs, f"{os.path.basename(worktree.run_dir)}.log")
 
     async def run_probe(command: str, limit_s: float) -> str:
         command = await runner.prepare_test_command(env, worktree, command)
@@ -240,18 +275,15 @@ async def run_calls_on_candidate(
         with open(log, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
             return file.read(READ_BYTES_MAX).decode(errors="replace")
 
-    try:
-        values: dict[int, str] = {}
-        started, error = False, ""
-        for language, program_calls in _group_by_program(calls):
-            output = await run_probe_program(
-                run_probe, worktree.tree, language, program_calls, commands
-            )
-            values.update(output.values)
-            started, error = started or output.started, error or output.error
-        return ProbeOutput(values, started and not error, error)
-    finally:
-        await asyncio.to_thread(run_dirs.remove_run_dir, directory)
+    values: dict[int, str] = {}
+    started, error = False, ""
+    for language, program_calls in _group_by_program(calls):
+        output = await run_probe_program(
+            run_probe, worktree.tree, language, program_calls, commands
+        )
+        values.update(output.values)
+        started, error = started or output.started, error or output.error
+    return ProbeOutput(values, started and not error, error)
 
 
 def _group_by_program(

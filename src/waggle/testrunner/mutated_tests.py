@@ -16,7 +16,8 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import lru_cache
 from hashlib import blake2b
 
 from msgspec import Struct
@@ -145,7 +146,8 @@ def is_mutable_test_file(path: str) -> bool:
     return any(re.search(finder.path_pattern, path) for finder in _VALUE_FINDERS)
 
 
-def find_expected_values(path: str, data: bytes) -> list[ExpectedValue]:
+@lru_cache(maxsize=2 * FILES_MAX)  # the candidates of a task need the same few files
+def find_expected_values(path: str, data: bytes) -> Sequence[ExpectedValue]:
     """Return one expected value for each test in a file that has any."""
     return [
         value

@@ -6,18 +6,19 @@ runs.
 
 from __future__ import annotations
 
-import posixpath
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from itertools import islice
 
 from waggle.git.locate import Repository
 from waggle.testrunner import mutated_tests
 from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.results import TestResults
 from waggle.testrunner.runner import TestRun
+from waggle.testrunner.selection import drop_files_that_did_not_run, get_module_name
 from waggle.worktree.commits import list_file_changes, read_blobs
 
 RELEVANT_FILES_MAX = 3
-"""With a list of changed files, at most this many test files are mutated."""
+"""At most this many test files are mutated."""
 
 
 def mutate_base_tests(
@@ -25,13 +26,13 @@ def mutate_base_tests(
     base: str,
     baseline: Mapping[str, TestResults | None],
     seed: bytes,
-    changed_paths: Collection[str] = (),
+    changed_paths: Collection[str],
     excluded: Collection[str] = (),
 ) -> MutatedTests:
     """Change expected values in tests of `base`; `baseline` has each command's results there.
 
-    With `changed_paths`, only the few test files that are closest to those paths are mutated.
-    The files in `excluded` are left alone.
+    Only the few test files that are closest to `changed_paths` are mutated, if possible among those
+    that ran. The files in `excluded` are left alone.
     """
     outcomes = {
         command: results.outcomes if results else {} for command, results in baseline.items()
@@ -58,40 +59,35 @@ def mutate_base_tests(
     files = {path: contents[blob] for path, blob in blob_ids.items()}
     failing = {name for tests in outcomes.values() for name in tests if tests[name] != "passed"}
     mutated = MutatedTests({})
-    if reported:
-        eligible = _select_relevant_files(files, changed_paths, failing) if changed_paths else None
+    # The other files matter if the tests that ran inherit their assertions, or stopped early.
+    for paths in (drop_files_that_did_not_run(files, reported), files) if reported else ():
+        eligible = _select_relevant_files(files, paths, changed_paths, failing)
         mutated = mutated_tests.mutate_tests(files, seed, reported, failing, eligible)
+        if mutated.tests:
+            break
     return mutated_tests.add_mutated_scripts(mutated, files, scripts)
 
 
 def _select_relevant_files(
-    files: Mapping[str, bytes], changed_paths: Collection[str], failing: Collection[str]
+    files: Mapping[str, bytes],
+    paths: Iterable[str],
+    changed_paths: Collection[str],
+    failing: Collection[str],
 ) -> list[str]:
-    """Return the test files that failed before or that mention the changed modules most."""
-    modules = {_get_module_name(path) for path in changed_paths}
+    """Return those of `paths` that failed before or that mention the changed modules most."""
+    modules = {get_module_name(path) for path in changed_paths}
 
     def rate_relevance(path: str) -> tuple[bool, int, int]:
-        stem = _get_module_name(path)
+        stem = get_module_name(path)
         return (
             any(stem in name for name in failing),
             sum(module in path for module in modules),
             sum(files[path].count(module.encode(errors="replace")) for module in modules),
         )
 
-    selected: list[str] = []
-    for path in sorted(files, key=rate_relevance, reverse=True):
-        if len(selected) < RELEVANT_FILES_MAX and mutated_tests.find_expected_values(
-            path, files[path]
-        ):
-            selected.append(path)
-    return selected
-
-
-def _get_module_name(path: str) -> str:
-    directory, name = posixpath.split(path)
-    stem = posixpath.splitext(name)[0]
-    is_package = directory and stem in {"__init__", "index", "mod", "lib"}
-    return posixpath.basename(directory) if is_package else stem
+    ranked = sorted(paths, key=rate_relevance, reverse=True)
+    mutable = (path for path in ranked if mutated_tests.find_expected_values(path, files[path]))
+    return list(islice(mutable, RELEVANT_FILES_MAX))
 
 
 def passes_mutated_tests(mutated: MutatedTests, test_run: TestRun) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from msgspec.structs import replace
@@ -72,21 +72,52 @@ def build_file_matcher(
 
     `paths` are all files. A name starts with a path and `::`, or with a dotted module name.
     """
-    modules: dict[str, set[bool]] = {}
-    for path in filter(STANDALONE_TEST.fullmatch, paths):
-        parts = posixpath.splitext(path)[0].split("/")
-        for start in range(len(parts)):
-            modules.setdefault(".".join(parts[start:]), set()).add(path in files)
+    modules = _index_by_module(paths)
 
     def is_in_files(name: str) -> bool | None:
         file = name.partition("::")[0]
         if file in paths:
             return file in files
-        prefixes = (file[: dot.start()] for dot in re.finditer(r"\.|$", file))
-        answers = {answer for prefix in prefixes for answer in modules.get(prefix, ())}
+        answers = {path in files for path in _find_module_files(modules, file)}
         return answers.pop() if len(answers) == 1 else None
 
     return is_in_files
+
+
+def drop_files_that_did_not_run(paths: Collection[str], names: Iterable[str]) -> list[str]:
+    """Return `paths` without the test files that none of the reported test `names` belongs to.
+
+    Return all of them if there are no names, or if one does not tell its file.
+    """
+    modules = _index_by_module(paths)
+    containers = {name.partition("::")[0].replace("/", ".") for name in names}
+    found = [_find_module_files(modules, container) for container in containers]
+    ran = set().union(*found) if found and all(found) else set(paths)
+    return [path for path in paths if path in ran or not STANDALONE_TEST.fullmatch(path)]
+
+
+def _index_by_module(paths: Iterable[str]) -> dict[str, set[str]]:
+    """Return the test files among `paths` by each dotted name that a runner may give them."""
+    modules: dict[str, set[str]] = {}
+    for path in filter(STANDALONE_TEST.fullmatch, paths):
+        parts = posixpath.splitext(path)[0].split("/")
+        for start in range(len(parts)):
+            modules.setdefault(".".join(parts[start:]), set()).add(path)
+    return modules
+
+
+def _find_module_files(modules: Mapping[str, set[str]], name: str) -> set[str]:
+    """Return the files in `modules` that the dotted `name` starts with."""
+    prefixes = (name[: dot.start()] for dot in re.finditer(r"\.|$", name))
+    return {path for prefix in prefixes for path in modules.get(prefix, ())}
+
+
+def get_module_name(path: str) -> str:
+    """Return the word by which other files refer to `path`."""
+    directory, name = posixpath.split(path)
+    stem = posixpath.splitext(name)[0]
+    is_package = directory and stem in {"__init__", "index", "mod", "lib"}
+    return posixpath.basename(directory) if is_package else stem
 
 
 def is_clean_run(run: SuiteRun, expected_failures: AbstractSet[str]) -> bool:

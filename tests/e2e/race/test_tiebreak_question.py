@@ -20,7 +20,7 @@ from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait
 from waggle.ranking.tiebreak import find_best_question
 from waggle.testrunner.differential import LANGUAGES, run_probe_program
 from waggle.testrunner.ecosystems.calls import NO_VALUE, Sources
-from waggle.testrunner.ecosystems.python.inputs import find_calls_in_tests, list_top_level_packages
+from waggle.testrunner.runner import SHARED_CHECKOUT_FILES_MIN
 
 BASE = "def split(total, parts):\n    raise NotImplementedError\n"
 TESTS = """import pytest
@@ -157,6 +157,27 @@ def test_interrupted_judge_is_counted_in_the_costs(workspace: Workspace) -> None
     assert [entry["name"] for entry in workspace.entries("ask.end")] == ["judge"]
 
 
+def test_candidates_of_a_large_project_do_not_run_cached_code(workspace: Workspace) -> None:
+    """All three versions have the same size, which is how Python recognizes cached bytecode."""
+    source = "def scale(n):\n    return n {} 2\n"
+    test = "from shares import scale\n\ndef one():\n    assert scale(2) == 4\n\none()\n"
+    filler = {f"data/{number}": "" for number in range(SHARED_CHECKOUT_FILES_MIN)}
+    workspace.commit({**filler, "shares.py": source.format("-"), "tests/test_shares.py": test})
+    workspace.env.pop("PYTHONDONTWRITEBYTECODE", None)
+    adds, doubles = (
+        workspace.write_agent(name, f"open('shares.py', 'w').write({source.format(sign)!r})\n")
+        for name, sign in (("adds", "+"), ("doubles", "*"))
+    )
+    command = f"PYTHONPATH=. {PYTHON} tests/test_shares.py"
+    outcome = workspace.race("--agent", adds, "--agent", doubles, "--test", command)
+    (question,) = outcome.result["questions"]
+    number = int(question["call"].removeprefix("scale(").removesuffix(")"))
+    values = {side["agents"][0]: int(side["value"]) for side in question["answers"]}
+    assert values == {"adds": number + 2, "doubles": number * 2}
+    progress = [event["message"] for event in outcome.events if event["event"] == "asking"]
+    assert any(message.endswith("on candidate 2 of 2") for message in progress)
+
+
 def test_missing_question_is_explained(workspace: Workspace) -> None:
     workspace.commit({"notes.txt": "x\n"})
     agents = [
@@ -204,15 +225,15 @@ def test_nondeterministic_values_raise_no_question(workspace: Workspace) -> None
 
 
 def test_calls_are_found_in_tests_and_varied() -> None:
-    call_texts = [
-        str(item)
-        for item in find_calls_in_tests(
-            [TESTS, "not python ("], list_top_level_packages(["src/shares.py"])
-        )
-    ]
+    def find_calls(changed: str) -> list[str]:
+        tests = [("test_a.py", TESTS), ("test_b.py", "not python (")]
+        sources = Sources(paths=frozenset(), changed=[(changed, BASE)], tests=tests)
+        return [str(call) for call in LANGUAGES["python"].find_calls(sources)]
+
+    call_texts = find_calls("src/shares.py")
     assert call_texts[:3] == ["split(10, 2)", "split(9, 3)", "split(7, parts=1)"]
     assert "split(11, 2)" in call_texts
-    assert find_calls_in_tests([TESTS], {"other"}) == []
+    assert find_calls("other.py") == []
 
 
 def test_calls_are_found_in_docstring_examples() -> None:

@@ -188,12 +188,10 @@ def _compare_tied_candidates(
         context.emit("asking", message, task.id)
 
     directory = tempfile.mkdtemp(prefix="ask-", dir=context.worktrees_dir)
-    logs = context.space.get_run_path(task.id)
-    os.makedirs(logs, exist_ok=True)
     try:
         return asyncio.run(
             differential.run_calls_on_all_candidates(
-                test_env, task, tied, f"{directory}/result", logs, report_progress
+                test_env, context.space, task, tied, f"{directory}/result", report_progress
             )
         )
     finally:

@@ -56,6 +56,8 @@ class Sources(Struct, frozen=True, kw_only=True):
     """The path and text of each source file that a candidate changed, once for each distinct text.
     """
     tests: Sequence[tuple[str, str]]
+    dependents: Sequence[tuple[str, str]] = ()
+    """The other source files through which a call may reach the changed ones."""
 
 
 class Language(Struct, frozen=True, kw_only=True):
@@ -70,8 +72,8 @@ class Language(Struct, frozen=True, kw_only=True):
     tests: re.Pattern[str]
     """Matches those of them that are tests."""
     find_calls: Callable[[Sources], list[TestCall]]
-    """Returns the calls that tests make, changed code first, then variants with one argument
-    changed.
+    """Returns the calls of tests that may reach the changed code, direct ones first, then variants
+    with one argument changed.
     """
     write_probe: Callable[[str, Mapping[int, TestCall], str, Sequence[str]], str]
     """Writes a probe program that makes the calls in order, and returns the command that runs it.

@@ -24,15 +24,23 @@ _IMPORT = re.compile(r"""import\s+([^'";]+?)\s+from\s*['"](\.[^'"]*)['"]""")
 _REQUIRE = re.compile(
     r"""(?:const|let|var)\s+(\w+|\{[^}]*\})\s*=\s*require\(\s*['"](\.[^'"]*)['"]\s*\)(?:\.(\w+))?"""
 )
+_DEFINITION = re.compile(
+    r"^(?:(?:export|default|async) )*(?:function\*? |class |const |(?:module\.)?exports\.)([\w$]+)",
+    re.MULTILINE,
+)
 _IMPORT_SUFFIXES = ("", ".js", ".ts", ".mjs", ".cjs", ".jsx", ".tsx", "/index.js", "/index.ts")
 
 
 def _find_calls(sources: Sources) -> list[TestCall]:
     changed = {path for path, _ in sources.changed}
+    affected = [*sources.changed, *sources.dependents]
+    paths = {path for path, _ in affected}
+    names = {name for _, text in affected for name in _DEFINITION.findall(text)}
     calls = [
         call
         for path, text in sources.tests
         for call in _find_calls_in_file(path, text, sources.paths)
+        if call.location in paths or call.function in names  # another file may export it
     ]
     calls.sort(key=lambda call: call.location not in changed)
     return add_variants(list(dict.fromkeys(calls)), literals.generate_call_variants)

@@ -1,4 +1,4 @@
-"""Find calls with literal arguments in Python tests, for functions in the changed packages.
+"""Find calls with literal arguments in Python tests, for functions that may reach the changed code.
 
 Each call is tried as written and with one argument slightly changed, because that is where programs
 that pass the same tests tend to differ.
@@ -10,7 +10,7 @@ import ast
 import doctest
 import re
 import shlex
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
@@ -27,16 +27,24 @@ from waggle.utils.parsing import parse_python_expression, parse_python_source
 
 NESTED_VARIANTS_MAX = 3
 """Maximum number of variants of an item inside a list or dict."""
+_DEFINITION = re.compile(r"^(?:def|class) (\w+)", re.MULTILINE)
 _INTERPRETER = re.compile(r"(?:^|\s)([\w./-]*python[\d.]*)(?=\s)")
 
 
 def _find_calls(sources: Sources) -> list[TestCall]:
-    packages = list_top_level_packages(path for path, _ in sources.changed)
+    affected = [*sources.changed, *sources.dependents]
+    modules = {_get_module_name(path) for path, _ in affected}
+    packages = {module.partition(".")[0] for module in modules}
+    names = {name for _, text in affected for name in _DEFINITION.findall(text)}
+
+    def may_reach_change(module: str, function: str) -> bool:
+        # Another module of the package may export the function.
+        return module in modules or (function in names and module.partition(".")[0] in packages)
+
     examples = (_build_doctest_source(path, text) for path, text in sources.changed)
     texts = [*(text for _, text in sources.tests), *filter(None, examples)]
-    return find_calls_in_tests(
-        texts, packages, {_get_module_name(path) for path, _ in sources.changed}
-    )
+    changed = {_get_module_name(path) for path, _ in sources.changed}
+    return find_calls_in_tests(texts, may_reach_change, changed)
 
 
 def _build_doctest_source(path: str, text: str) -> str:
@@ -63,7 +71,7 @@ def _build_doctest_source(path: str, text: str) -> str:
 
 
 def _get_module_name(path: str) -> str:
-    return path.removeprefix("src/").removesuffix(".py").replace("/", ".")
+    return path.removeprefix("src/").removesuffix(".py").removesuffix("/__init__").replace("/", ".")
 
 
 def _is_expression(text: str) -> bool:
@@ -85,21 +93,12 @@ def _write_probe(
     return f"PYTHONHASHSEED=0 {python} {shlex.quote(call_probe.__file__)} {calls_file} {marker}"
 
 
-def list_top_level_packages(paths: Iterable[str]) -> set[str]:
-    """Return the top-level packages or modules that the Python files in `paths` belong to."""
-    return {
-        path.removeprefix("src/").split("/")[0].removesuffix(".py")
-        for path in paths
-        if path.endswith(".py")
-    }
-
-
 def find_calls_in_tests(
-    tests: Iterable[str], packages: set[str], changed: Collection[str] = ()
+    tests: Iterable[str], is_wanted: Callable[[str, str], bool], changed: Collection[str] = ()
 ) -> list[TestCall]:
     """Return the calls that `tests` make, followed by variants with one argument changed.
 
-    Calls into the `changed` modules come first.
+    `is_wanted` selects functions by module and name. Calls into the `changed` modules come first.
     """
     unique_calls: dict[TestCall, None] = {}
     for text in tests:
@@ -107,14 +106,16 @@ def find_calls_in_tests(
             tree = parse_python_source(text)
         except PARSE_ERRORS:  # written for another Python version, or broken
             continue
-        unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, packages)))
+        unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, is_wanted)))
     return add_variants(
         sorted(unique_calls, key=lambda call: call.location not in changed), _vary_call
     )
 
 
-def _find_calls_in_module(tree: ast.Module, packages: set[str]) -> Iterator[TestCall]:
-    """Yield the calls with literal arguments of functions imported from `packages`."""
+def _find_calls_in_module(
+    tree: ast.Module, is_wanted: Callable[[str, str], bool]
+) -> Iterator[TestCall]:
+    """Yield the calls with literal arguments of the imported functions that `is_wanted` selects."""
     imported = _ImportedNames(tree)
     for scope in ast.walk(tree):
         if not isinstance(scope, ast.FunctionDef | ast.AsyncFunctionDef):
@@ -123,7 +124,7 @@ def _find_calls_in_module(tree: ast.Module, packages: set[str]) -> Iterator[Test
         resolved = [(imported.resolve_function(node.func), node) for node in call_nodes]
         for values in _iterate_parametrized_cases(scope):
             for target, node in resolved:
-                if target is not None and target[0].partition(".")[0] in packages:
+                if target is not None and is_wanted(*target):
                     call = _parse_literal_call(target, node, values)
                     if call is not None:
                         yield call
