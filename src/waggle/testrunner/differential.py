@@ -44,6 +44,8 @@ ROUNDS_MAX = 40
 """Maximum number of probe runs. A call that kills the probe or does not compile forces a restart.
 """
 READ_BYTES_MAX = 32 << 20
+WARM_UP_FILES_MIN = 500
+"""A project with fewer files loads quickly without a cache."""
 MTIME_RESOLUTION_S = 1.0
 
 
@@ -225,8 +227,10 @@ async def _warm_up_base(
     cost of loading. No candidate's code can write to it.
     """
     # Test runs use the existing shared checkout, so nothing may run in that one.
-    env = await runner.add_shared_checkout(replace(env, shared_checkout=None), base, directory)
-    if env.shared_checkout and _can_layer(calls):
+    env = replace(env, shared_checkout=None)
+    if _can_layer(calls):
+        env = await runner.add_shared_checkout(env, base, directory, WARM_UP_FILES_MIN)
+    if env.shared_checkout:
         one_per_location = dict(enumerate({call.location: call for call in calls}.values()))
         await _run_calls_in_worktree(env, env.shared_checkout, one_per_location, commands, logs)
         # A cache may identify a source file by its size and the second in which it was written.

@@ -86,7 +86,8 @@ def _select_relevant_files(
         )
 
     ranked = sorted(paths, key=rate_relevance, reverse=True)
-    mutable = (path for path in ranked if mutated_tests.find_expected_values(path, files[path]))
+    named = (path for path in ranked if mutated_tests.list_test_names(path, files[path]))  # cheap
+    mutable = (path for path in named if mutated_tests.find_expected_values(path, files[path]))
     return list(islice(mutable, RELEVANT_FILES_MAX))
 
 

@@ -147,10 +147,12 @@ async def run_setup_command(
     return process_end
 
 
-async def add_shared_checkout(env: TestEnvironment, base: str, directory: str) -> TestEnvironment:
-    """Return `env` with one checkout of the base for all test runs, if that saves time."""
+async def add_shared_checkout(
+    env: TestEnvironment, base: str, directory: str, files_min: int | None = None
+) -> TestEnvironment:
+    """Return `env` with one checkout of the base for all runs, if it has `files_min` files."""
     if not env.sandbox.supports_overlays or not await asyncio.to_thread(
-        _is_large_checkout, env.repository, base
+        _is_large_checkout, env.repository, base, files_min or SHARED_CHECKOUT_FILES_MIN
     ):
         return env
     tree = run_dirs.reopen_worktree(directory, base)
@@ -160,13 +162,10 @@ async def add_shared_checkout(env: TestEnvironment, base: str, directory: str) -
     return msgspec.structs.replace(env, shared_checkout=tree)
 
 
-def _is_large_checkout(repository: Repository, base: str) -> bool:
+def _is_large_checkout(repository: Repository, base: str, files_min: int) -> bool:
     """Return whether checking out `base` is slow. A sparse checkout has only some of the files."""
     is_sparse = run_dirs.read_git_config(repository).get("core.sparsecheckout") == "true"
-    return (
-        not is_sparse
-        and len(commits.list_commit_files(repository, base)) >= SHARED_CHECKOUT_FILES_MIN
-    )
+    return not is_sparse and len(commits.list_commit_files(repository, base)) >= files_min
 
 
 async def run_tests(

@@ -18,9 +18,8 @@ import pytest
 from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
 from waggle.ranking.tiebreak import find_best_question
-from waggle.testrunner.differential import LANGUAGES, run_probe_program
+from waggle.testrunner.differential import LANGUAGES, WARM_UP_FILES_MIN, run_probe_program
 from waggle.testrunner.ecosystems.calls import NO_VALUE, Sources
-from waggle.testrunner.runner import SHARED_CHECKOUT_FILES_MIN
 
 BASE = "def split(total, parts):\n    raise NotImplementedError\n"
 TESTS = """import pytest
@@ -161,7 +160,7 @@ def test_candidates_of_a_large_project_do_not_run_cached_code(workspace: Workspa
     """All three versions have the same size, which is how Python recognizes cached bytecode."""
     source = "def scale(n):\n    return n {} 2\n"
     test = "from shares import scale\n\ndef one():\n    assert scale(2) == 4\n\none()\n"
-    filler = {f"data/{number}": "" for number in range(SHARED_CHECKOUT_FILES_MIN)}
+    filler = {f"data/{number}": "" for number in range(WARM_UP_FILES_MIN)}
     workspace.commit({**filler, "shares.py": source.format("-"), "tests/test_shares.py": test})
     workspace.env.pop("PYTHONDONTWRITEBYTECODE", None)
     adds, doubles = (

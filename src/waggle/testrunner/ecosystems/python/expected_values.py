@@ -135,7 +135,8 @@ _EXIT_CALLS = frozenset(("exit", "_exit", "quit", "abort", "main"))
 
 
 def _list_test_names(data: bytes) -> list[str]:
-    names = re.findall(rb"^[ \t]*(?:async )?def (test\w*)", data, re.MULTILINE)
+    # A pattern that starts with a literal is several times faster than one that starts with `^`.
+    names = re.findall(rb"\n[ \t]*+(?:async )?def (test\w*)", b"\n" + data)
     return [name.decode(errors="replace") for name in names]
 
 
