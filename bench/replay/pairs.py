@@ -1,4 +1,4 @@
-"""Race real commits against wrong variants of themselves; see docs/benchmarks/rival-tests.md.
+"""Race real commits against wrong variants of themselves; see docs/benchmarks/pairs.md.
 
 Exits with 0 if at most a tenth of the wrong variants landed, with 1 if more did, and with 2 if
 nothing could be measured.
@@ -12,7 +12,7 @@ import shlex
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
@@ -20,10 +20,12 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from bench.pages import get_page, write_results_section
 from bench.replay import edits
 from bench.replay.history import BenchmarkError, Commit, FileChange, read_commits, read_git_bytes
 from bench.replay.scratch import Checkout, ScratchProject, Settings
 from bench.replay.spoil import amend_commit
+from bench.speed.timing import report_progress
 
 FLAWS_TRIED_MAX = 3
 """Flaws of each kind that are tried for one commit."""
@@ -39,6 +41,14 @@ class Pair(Struct, frozen=True, kw_only=True):
     flaw: FileChange
     """The source file in which they differ."""
     kind: str
+
+
+class Row(Struct, frozen=True):
+    """The result of racing one pair."""
+
+    commit: str
+    kind: str
+    landed: str
 
 
 def _decode(content: bytes | None) -> str:
@@ -144,8 +154,8 @@ def race_pair(settings: Settings, pair: Pair, directory: Path, *, is_wrong_first
     return "wrong" if landed == pair.flaw.new else "right"
 
 
-def measure_pairs(arguments: argparse.Namespace, directory: Path) -> Iterator[str]:
-    """Race the pairs of the range, newest first; print a row for each and yield what landed."""
+def measure_pairs(arguments: argparse.Namespace, directory: Path) -> Iterator[Row]:
+    """Race the pairs of the range, newest first."""
     settings = Settings(
         clone=arguments.clone.resolve(), test="", setup=arguments.setup, readable=arguments.readable
     )
@@ -167,8 +177,22 @@ def measure_pairs(arguments: argparse.Namespace, directory: Path) -> Iterator[st
             landed = race_pair(
                 checkout.settings, pair, directory / f"pair-{count}", is_wrong_first=count % 2 == 1
             )
-            print(f"| {commit.id[:8]} | {pair.kind} | {landed} |", flush=True)
-            yield landed
+            report_progress(f"{commit.id[:8]} {pair.kind}: {landed} landed")
+            yield Row(commit.id[:8], pair.kind, landed)
+
+
+def format_section(project: str, rows: Sequence[Row]) -> str:
+    """Return the results for one project as a section of the page."""
+    lines = [
+        f"## {project}\n",
+        f"{len(rows)} pairs from {', '.join(dict.fromkeys(f'`{row.commit}`' for row in rows))}.\n",
+        "| variant | real commit landed | nothing landed | wrong variant landed |",
+        "|---|---|---|---|",
+    ]
+    for kind in sorted({row.kind for row in rows}):
+        counts = Counter(row.landed for row in rows if row.kind == kind)
+        lines.append(f"| {kind} | {counts['right']} | {counts['nothing']} | {counts['wrong']} |")
+    return "\n".join(lines)
 
 
 def main() -> int:
@@ -182,18 +206,21 @@ def main() -> int:
     add("--limit", type=int, metavar="N", help="stop after N pairs")
     add("--readable", action="append", default=[], metavar="PATH", help="passed to `waggle work`")
     add("--keep", type=Path, metavar="DIR", help="work in this new directory and keep it")
+    add("--record", metavar="NAME", help="write the table to the page as the project NAME")
     arguments = parser.parse_args()
-    print("| commit | variant | landed |\n|---|---|---|")
     try:
         with tempfile.TemporaryDirectory(prefix="pairs-", ignore_cleanup_errors=True) as name:
             directory = (arguments.keep or Path(name)).resolve()
-            landed = Counter(islice(measure_pairs(arguments, directory), arguments.limit))
+            rows = list(islice(measure_pairs(arguments, directory), arguments.limit))
     except (BenchmarkError, OSError) as error:
         parser.exit(2, f"The measurement stopped: {error}\n")
-    if not landed:
+    if not rows:
         parser.exit(2, "Nothing was measured: no commit has a usable variant.\n")
-    print(f"\n{landed.total()} pairs;", ", ".join(f"{key}: {n}" for key, n in landed.items()))
-    return int(landed["wrong"] > WRONG_LANDED_SHARE_MAX * landed.total())
+    section = format_section(arguments.record or arguments.clone.resolve().name, rows)
+    print(section)
+    if arguments.record:
+        write_results_section(get_page("pairs"), section)
+    return int(sum(row.landed == "wrong" for row in rows) > WRONG_LANDED_SHARE_MAX * len(rows))
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ class Half(unittest.TestCase):
 TEST = ("--test", f"{sys.executable} -m unittest discover -s tests -t .")
 
 
-def test_tie_is_reported_with_a_distinguishing_added_test(workspace: Workspace) -> None:
+def test_added_test_decides_between_passing_candidates(workspace: Workspace) -> None:
     """Both pass all of the project's tests, and only the test that one added separates them."""
     workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
     right = workspace.write_agent(
@@ -36,14 +36,10 @@ def test_tie_is_reported_with_a_distinguishing_added_test(workspace: Workspace) 
         "wrong", f"open('calc.py', 'w').write({HALF.format('n / 2')!r})\n"
     )
     outcome = workspace.race("--agent", right, "--agent", wrong, *TEST)
-    assert (outcome.result["tied"], outcome.result["equals"], outcome.result["passed"]) == (
-        True,
-        2,
-        True,
-    )
-    assert "cannot tell these 2 candidates apart" in outcome.result["choice"]["said"]
+    assert (outcome.result["tied"], outcome.result["passed"]) == (False, True)
     tested = [place["candidate"]["tested"] for place in outcome.result["choice"]["places"]]
-    assert sorted(tested) == ["3/3 passed (2 fixed)", "3/3 passed (2 fixed), adds 1 test"]
+    assert tested == ["3/3 passed (2 fixed), adds 1 test", "3/3 passed (2 fixed)"]
+    assert "test_half" in outcome.result["choice"]["said"]
     (distinguishing,) = outcome.result["brought"]
     assert (distinguishing["author"], distinguishing["passed"], distinguishing["failed"]) == (
         "right",
