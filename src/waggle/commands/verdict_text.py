@@ -1,4 +1,4 @@
-"""Formats verdicts, questions and excused test failures consistently for all commands."""
+"""Formats verdicts, findings, questions and excused test failures consistently for all commands."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.ranking import finding_text
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import (
     NAMES_MAX,
     NO_PROOF_REASON,
@@ -14,10 +16,13 @@ from waggle.ranking.verdicts import (
     format_verdict_label,
     iter_evidence_lines,
 )
-from waggle.utils.text import format_test_names, sanitize_line, shorten_id
+from waggle.utils.text import format_test_names, quote_untrusted, sanitize_line, shorten_id
 
 NAMES_SHOWN = 3
 """Summaries name this many tests of each kind; `waggle show` names all of them."""
+REVIEW_BYTES_SHOWN = 300
+ASSERTION_LINES_SHOWN = 3
+"""Summaries show this much of one assertion for each candidate; `waggle choose` shows all."""
 _LABEL_ORDER = ("verified", "approved", "unverified", "no code change", "no verdict")
 _CAVEATS = {
     "unverified": "no test proves that it works",
@@ -120,6 +125,36 @@ def format_question(task: str, question: str) -> Iterator[str]:
     """Yield an agent's whole `question`, and the command that answers it."""
     yield from quote_lines(question)
     yield f'  answer it: `waggle answer {shorten_id(task)} "TEXT"`'
+
+
+def format_finding(
+    finding: RankingFinding, *, above: str = "", brief: bool = True
+) -> Iterator[str]:
+    """Yield the line of `finding` unless the text `above` has it, the level and the assertions."""
+    if finding.line not in above:
+        yield sanitize_line(finding.line, len(finding.line))
+    if agreement := finding_text.format_agreement(finding):
+        yield agreement
+    if finding.review_reason:
+        yield f"the reviewer's reason: {quote_untrusted(finding.review_reason, REVIEW_BYTES_SHOWN)}"
+    for failures in finding_text.group_failures_by_candidate(finding):
+        shown = failures[:1] if brief else failures
+        more = f" and {len(failures) - 1} more" if len(shown) < len(failures) else ""
+        for failure in shown:
+            yield f"{sanitize_line(finding_text.format_failure(failure), 400)}{more}"
+            lines = list(quote_lines(failure.assertion))
+            is_cut = brief and len(lines) > ASSERTION_LINES_SHOWN
+            yield from [*lines[:ASSERTION_LINES_SHOWN], "  | …"] if is_cut else lines
+
+
+def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
+    """Yield the command that makes each possible decision, in the queue or else in a race."""
+    command = "approve" if queued else "apply"
+    for candidate, agent in finding_text.list_choices(finding).items():
+        yield f"if {sanitize_line(agent, 40)} is right: `waggle {command} {shorten_id(candidate)}`"
+    if finding.kind == "outdated_test" and finding.needs_person:
+        name = shorten_id(finding.candidates[0])
+        yield f"if the test is outdated: `waggle diff {name}`, then `waggle {command} {name}`"
 
 
 def format_failure_hint(task: str) -> str:

@@ -12,8 +12,10 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from waggle.forge.pull_model import BranchChange, Offer
+from waggle.forge.pull_model import Offer
 from waggle.forge.untrusted_text import format_quote
+from waggle.ranking.finding_text import list_choices
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import format_verdict_label
 from waggle.space import LocalSpace
 from waggle.utils.markdown import disarm_plain_text, escape_markdown
@@ -21,9 +23,11 @@ from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.commit_message import clean_message, format_subject
 from waggle.workqueue.integration.model import QueuedCandidate
 from waggle.workqueue.landing.pull_request_text import (
+    describe_finding,
     describe_task_cost,
     format_fact_list,
     list_candidate_facts,
+    load_findings_by_risk,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
@@ -82,8 +86,10 @@ def build_text(
     paragraphs = ["\n".join(f"Closes #{number}" for number in issues)] if issues else []
     paragraphs += [f"Reverts candidate {shorten_id(item)}." for item in offer.reverted]
     remaining = EVIDENCE_CHARS_MAX
-    for index, change in enumerate(offer.changes):
-        section = "\n\n".join(_describe_change(space, snapshot, change))
+    offered = [change.candidate for change in offer.changes]
+    findings = load_findings_by_risk(space, snapshot.queue, offered)
+    for index, (candidate, finding) in enumerate(findings):
+        section = "\n\n".join(_describe_change(space, snapshot, candidate, finding))
         remaining -= len(section)
         if remaining < 0:
             omitted = format_count(len(offer.changes) - index, "candidate")
@@ -93,10 +99,12 @@ def build_text(
     return wrap_text(offer, "\n\n".join(paragraphs))
 
 
-def _describe_change(space: LocalSpace, snapshot: Snapshot, change: BranchChange) -> Iterator[str]:
-    queue = snapshot.queue
-    candidate, name = queue.candidates[change.candidate], shorten_id(change.candidate)
-    yield f"## {escape_markdown(queue.tasks[change.task].title)}"
+def _describe_change(
+    space: LocalSpace, snapshot: Snapshot, candidate: QueuedCandidate, finding: RankingFinding
+) -> Iterator[str]:
+    queue, name = snapshot.queue, shorten_id(candidate.id)
+    yield f"## {escape_markdown(queue.tasks[candidate.task].title)}"
+    yield from describe_finding(finding)
     if message := clean_message(candidate.message):
         yield f"The agent's description:\n\n{format_quote(message, _MESSAGE_CHARS_MAX)}"
     if candidate.awaits_review:
@@ -104,15 +112,19 @@ def _describe_change(space: LocalSpace, snapshot: Snapshot, change: BranchChange
             f"This is a draft because it needs review: {escape_markdown(candidate.review)}. Mark "
             f"it as ready yourself, or run `waggle approve {name}`."
         )
+    for rival, agent in list_choices(finding).items():
+        if rival != candidate.id:
+            command = f"waggle approve {shorten_id(rival)}"
+            yield f"To take {escape_markdown(agent)}'s candidate instead, run `{command}`."
     yield format_fact_list(
         [
             *list_candidate_facts(space, candidate),
             f"the verdict was reached on top of commit {candidate.base[:12]}",
-            describe_task_cost(space, change.task),
+            describe_task_cost(space, candidate.task),
         ]
     )
     others = sorted(
-        (item for item in queue.candidates.values() if item.task == change.task),
+        (item for item in queue.candidates.values() if item.task == candidate.task),
         key=lambda item: -item.at,
     )
     others.remove(candidate)

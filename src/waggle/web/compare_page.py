@@ -87,7 +87,7 @@ class PassCount(Struct, frozen=True):
     total: int
 
 
-class Comparison(Struct, frozen=True, kw_only=True):
+class Challenge(Struct, frozen=True, kw_only=True):
     """The leader, and the candidate that passes the most tests that the leader fails."""
 
     leader: int
@@ -112,7 +112,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     comparison = _find_best_challenger(groups, columns)
     if names_hidden:
         rows = [_anonymize_row(row, n) for n, row in enumerate(rows)]
-        comparison = Comparison(leader=0, challenger=1 if len(rows) > 1 else None)
+        comparison = Challenge(leader=0, challenger=1 if len(rows) > 1 else None)
     chosen = _select_rows_to_compare(request, rows, comparison)
     test_matrix = result_matrix.arrange_matrix(columns)
     diff = _build_side_by_side(context, request, task, [rows[n] for n in chosen])
@@ -384,16 +384,16 @@ def _count_baseline_passes(columns: Sequence[Column]) -> tuple[PassCount | None,
 
 def _find_best_challenger(
     groups: Sequence[Sequence[Place]], columns: Sequence[Column]
-) -> Comparison:
+) -> Challenge:
     """Pick the candidate that passes most of the leader's failures, or else the runner-up."""
     eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
     if not eligible:
-        return Comparison(leader=0, challenger=1 if len(groups) > 1 else None)
+        return Challenge(leader=0, challenger=1 if len(groups) > 1 else None)
     extra_passes = {
         n: len(result_matrix.find_tests_only_row_passes(columns, n, 0)) for n in eligible
     }
     challenger = max(eligible, key=lambda n: (extra_passes[n], -n))
-    return Comparison(
+    return Challenge(
         leader=0,
         challenger=challenger,
         more=extra_passes[challenger],
@@ -482,7 +482,7 @@ def _find_applied_author(context: Context, task: Task) -> str | None:
 
 
 def _select_rows_to_compare(
-    request: PageRequest, rows: Sequence[CandidateRow], comparison: Comparison
+    request: PageRequest, rows: Sequence[CandidateRow], comparison: Challenge
 ) -> list[int]:
     """Return the rows to show side by side: those requested, or the leader and challenger."""
     indexes = []

@@ -27,6 +27,7 @@ from waggle.commands.status.attention import (
 )
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
+from waggle.ranking import finding_text
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.utils.text import escape_invisible, format_test_name, shorten_id
 from waggle.web.forms import ActionRunner, FormAction
@@ -106,6 +107,10 @@ class Site:
             pull_request_labels=list_state_labels,
             describe_denied_hosts=describe_denied_hosts,
             browser_warning=BROWSER_WARNING,
+            format_agreement=finding_text.format_agreement,
+            format_failure=finding_text.format_failure,
+            group_failures_by_candidate=finding_text.group_failures_by_candidate,
+            list_choices=finding_text.list_choices,
         )
 
     def close(self) -> None:

@@ -14,6 +14,8 @@ from waggle.commands.landing.untrusted import (
     format_untrusted_candidates,
 )
 from waggle.log.entry import format_writer
+from waggle.ranking.finding_text import list_choices
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.runs import list_race_tasks
@@ -25,6 +27,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
@@ -59,6 +62,8 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """The tasks that have to be done or approved first."""
     forge: ForgeLinks | None = None
     """Its issue and pull request, if it has either."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -187,6 +192,9 @@ def _build_task_status_model(
         verdict=candidate.verdict if candidate else None,
         waits_for=scheduled.waits_for,
         forge=links.get(task),
+        finding=leaderboard.load_finding(space, task, scheduled.candidate)
+        if candidate or scheduled.state == "failed"
+        else RankingFinding(),
     )
 
 
@@ -223,9 +231,10 @@ def list_unfinished_tasks(
 
 def format_branch_status(branch: BranchShape) -> Iterator[str]:
     """Yield what would land, what waits for approval, and every other open task once."""
-    yield from _format_integration_branch(branch)
-    yield from format_untrusted_candidates(branch.untrusted)
-    yield from _format_review_branch(branch)
+    landing = [*_format_integration_branch(branch), *format_untrusted_candidates(branch.untrusted)]
+    review = list(_format_review_branch(branch))
+    is_disputed = any(task.finding.needs_person for task in branch.in_review)
+    yield from review + landing if is_disputed else landing + review
     yield from _format_unfinished_tasks(branch)
 
 
@@ -239,14 +248,15 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if branch.already_failing:
         yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
     # Always list unproven changes, which could otherwise be mistaken for finished features.
-    latest = {task.task for task in branch.results[-SHOWN_MAX:]}
+    featured = {task.task for task in _sort_by_risk(branch.results[::-1])[:SHOWN_MAX]}
     shown = [
         task
-        for task in branch.results
-        if task.task in latest or verdict_text.format_unverified_warning(task.verdict)
+        for task in _sort_by_risk(branch.results)
+        if task.task in featured or verdict_text.format_unverified_warning(task.verdict)
     ]
     for task in shown:
         yield _format_candidate(task)
+        yield from _format_finding(task)
         yield from _format_accepted_verdict(task.verdict)
     if len(shown) < len(branch.results):
         yield f"  and {len(branch.results) - len(shown)} more: see `waggle next --json`"
@@ -268,6 +278,18 @@ def _format_candidate(task: QueuedTaskState) -> str:
     return f"  {shorten_id(task.result or '')}  {sanitize_line(task.title, 60)}  ({agent}){links}"
 
 
+def _sort_by_risk(tasks: Sequence[QueuedTaskState]) -> list[QueuedTaskState]:
+    return sorted(tasks, key=lambda task: task.finding.sort_key)
+
+
+def _format_finding(task: QueuedTaskState) -> Iterator[str]:
+    lines = [
+        *verdict_text.format_finding(task.finding, above=task.why),
+        *verdict_text.format_choices(task.finding, queued=True),
+    ]
+    yield from (f"      {line}" for line in lines)
+
+
 def _format_accepted_verdict(verdict: Verdict | None) -> Iterator[str]:
     lines = verdict_text.format_verdict_lines(verdict, accepted=True, brief=True)
     yield from (f"      {line}" for line in lines)
@@ -281,9 +303,10 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         yield f"on waggle/review: {len(branch.in_review)} in review{held}"
     else:
         yield f"{len(branch.held)} finished and held"
-    for task in branch.in_review:
+    for task in _sort_by_risk(branch.in_review):
         yield _format_candidate(task)
         yield from verdict_text.format_heading_with_reason("      needs review", task.why)
+        yield from _format_finding(task)
         if task.verdict and not task.verdict.awaits_review:  # A policy requires it, not the tests.
             yield from _format_accepted_verdict(task.verdict)
         else:
@@ -296,10 +319,13 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         )
         yield f"{_format_candidate(task)}  held behind {behind}"
         yield from _format_accepted_verdict(task.verdict)
-    if branch.in_review:
-        candidates = [task.result or "" for task in branch.in_review]
+    # One command for all would take a side in each disagreement.
+    candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
+    if candidates:
         yield f"read why: `waggle show {shorten_id(candidates[0])}`"
         label = "approve all" if len(candidates) > 1 else "approve it"
+        if len(candidates) < len(branch.in_review):
+            label = "approve the undisputed"
         yield f"{label}: `{verdict_text.format_approve_command(candidates)}`"
 
 
@@ -322,6 +348,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
             yield from verdict_text.format_question(task.task, task.why)
             continue
         yield from verdict_text.format_heading_with_reason(heading, task.why)
+        yield from _format_finding(task)
         if conflicting is not None and not task.why.endswith(conflicting.why):
             yield (
                 f"  {shorten_id(conflicting.result)} cannot be merged: "

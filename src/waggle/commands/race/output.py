@@ -18,18 +18,25 @@ from waggle.commands.results.output import (
     Choice,
     build_display_names,
     format_denied_hosts,
+    format_headline,
     format_reverted_files,
     format_sensitive_files,
 )
 from waggle.commands.results.question import QuestionShape, format_questions
-from waggle.commands.verdict_text import format_evidence, format_label, format_reason
+from waggle.commands.verdict_text import (
+    format_choices,
+    format_evidence,
+    format_label,
+    format_reason,
+)
+from waggle.ranking.finding_text import list_choices
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_proof_label
 from waggle.state.runs import RunStatus
 from waggle.testrunner.cross_tests import DistinguishingTest
 from waggle.utils.model import Model
 from waggle.utils.text import (
-    format_test_name,
     format_test_names,
     format_truncated_list,
     sanitize_line,
@@ -40,7 +47,6 @@ COLUMNS = 80
 MAX_RANKS_SHOWN = 5
 OUTPUT_LINES_SHOWN = 6
 """How many lines of the best candidate's test output are shown if no candidate passes."""
-MAX_ADDED_TESTS_SHOWN = 2
 
 
 class RunShape(Model, frozen=True, kw_only=True):
@@ -96,15 +102,21 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """A description of the size of each candidate's change."""
     pending_slow_tests: tuple[str, ...] = ()
     """The project's slow test commands, unless the winner has passed them in order to land."""
+    finding: RankingFinding = RankingFinding()
+    """Whether the candidates agree, one is better, or they disagree, with the evidence."""
 
 
 def format_race(result: RaceResult) -> Iterator[str]:
     """Yield the lines of a race's summary."""
     yield ""
-    yield _format_headline(result)
+    if result.choice.places:
+        yield from format_headline(result.choice, brief=True)
+    else:
+        yield "the race produced no candidates"
     yield from _format_ranks(result)
     yield from _format_incomplete_runs(result)
-    yield from _format_tiebreakers(result)
+    if result.questions:
+        yield from format_questions(result.task, result.questions)
     for part in result.untested:
         yield f"no test covers {sanitize_line(part)}"
     for line in result.touched:
@@ -115,11 +127,6 @@ def format_race(result: RaceResult) -> Iterator[str]:
         yield f"unfinished (retry with `waggle race --resume`): {line}"
     yield ""
     yield from _format_next_steps(result)
-
-
-def _format_headline(result: RaceResult) -> str:
-    """Return a sentence that says which candidate ranks first and why."""
-    return sanitize_line(result.choice.said, 400) or "the race produced no candidates"
 
 
 def _format_ranks(result: RaceResult) -> Iterator[str]:
@@ -149,6 +156,9 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
         yield from (f"     warning: {sanitize_line(flag)}" for flag in candidate.flags[:2])
         if place.rank == 1:
+            strays = candidate.verdict.stray_files if candidate.verdict else ()
+            if any(path not in " ".join(candidate.flags[:2]) for path in strays):
+                yield f"     stray files: {format_truncated_list(strays, 5, 60)}"
             caveats = candidate.verdict.caveats if candidate.verdict else ()
             yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
             yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
@@ -216,24 +226,6 @@ def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
             yield f"  -  {sanitize_line(run.agent, 40)}  {status}{until}{suffix}"
 
 
-def _format_tiebreakers(result: RaceResult) -> Iterator[str]:
-    """Yield the questions and added tests that separate otherwise tied candidates."""
-    if result.questions:
-        yield from format_questions(result.task, result.questions)
-    for added_test in result.brought[:MAX_ADDED_TESTS_SHOWN]:
-        passing = _format_names_with_verb(added_test.passed, "passes", "pass")
-        failing = _format_names_with_verb(added_test.failed, "fails", "fail")
-        yield (
-            f"a test added by {sanitize_line(added_test.author, 40)}, "
-            f"{sanitize_line(format_test_name(added_test.test), 100)}:"
-        )
-        yield f"  {passing}, {failing}"
-
-
-def _format_names_with_verb(names: Sequence[str], singular: str, plural: str) -> str:
-    return f"{format_truncated_list(names, 4, 40)} {singular if len(names) == 1 else plural}"
-
-
 def _format_next_steps(result: RaceResult) -> Iterator[str]:
     """Yield the next commands, with ids in case another race starts in the meantime."""
     task = shorten_id(result.task)
@@ -241,6 +233,8 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
     if paused:
         paused_names = ", ".join(paused)
         yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
+    if result.finding.kind == "outdated_test":
+        yield from format_choices(result.finding, queued=False)
     if result.winner is None and not result.rivals:
         yield f"next: `waggle show {task}` shows what the agents reported"
         return
@@ -266,9 +260,21 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
         commands = format_truncated_list(result.pending_slow_tests, 2, 50)
         yield f"the slow tests have not run: {commands}"
         yield f"      `waggle race --resume --task {task} --land` runs them before landing"
-    if result.tied and not any(asked.answer for asked in result.questions):
+    yield from _format_winner_steps(result, shorten_id(result.winner.id))
+
+
+def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
+    """Yield commands that name candidates. A task's id would mean whichever leads by then."""
+    if choices := list_choices(result.finding):
+        yield f"next: compare them with `waggle diff {' '.join(map(shorten_id, choices))}`"
+        yield from (f"      {line}" for line in format_choices(result.finding, queued=False))
+        return
+    if (
+        result.tied
+        and result.finding.kind != "agree"
+        and not any(asked.answer for asked in result.questions)
+    ):
         first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
         yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"
-    winner = shorten_id(result.winner.id)  # The task's id would mean whichever leads by then.
     yield f"next: `waggle diff {winner}` shows the winner's changes,"
     yield f"      `waggle apply {winner}` copies them into your working tree"

@@ -103,6 +103,7 @@ def _conclude_race(
         questions=questions,
         pending_slow_tests=race.settings.slow_commands,
         choice=choice,
+        finding=outcome.finding,
         passed=winner is not None
         and bool(winner.checks.passed)
         and not winner.checks.failed

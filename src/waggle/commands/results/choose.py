@@ -24,11 +24,13 @@ from waggle.commands.operation import (
 from waggle.commands.results import last_shown, output
 from waggle.commands.results.review_diff import ReviewDiff, format_review_diff, list_review_diffs
 from waggle.commands.status_refresh import refresh_snapshot
+from waggle.commands.verdict_text import format_finding
 from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, rulings, votes
 from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rulings import Ruling
 from waggle.state.agent_questions import QUESTION_NOTE_PREFIX, list_questions
@@ -59,7 +61,8 @@ def build_ranking_model(
         )
         for place in outcome.places[: top or None]
     ]
-    downvotes = votes.list_rejections(context.space.refresh_view(), winner.id) if winner else ()
+    db = context.space.refresh_view()
+    downvotes = votes.list_rejections(db, winner.id) if winner else ()
     return output.Choice(
         task=task.id,
         title=task.body.title,
@@ -79,6 +82,8 @@ def build_ranking_model(
             for voter, reason in downvotes
         ],
         obeyed=find_sensitive_files(context, winner),
+        finding=outcome.finding,
+        queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
     )
 
 
@@ -349,6 +354,8 @@ class Shown(Model, frozen=True, kw_only=True):
     """Why the queue holds a candidate of this task in review."""
     forge: ForgeLinks | None = None
     """The task's issue and pull request. A blind review omits them."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other. A blind review omits it."""
 
 
 def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterator[str]:
@@ -397,6 +404,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
     if result.review_reason and result.review_reason not in reasons:
         yield f"in review: {sanitize_line(result.review_reason, 2000)}"
+    yield from format_finding(result.finding, above=result.review_reason, brief=False)
     for candidate in result.candidates:
         yield from _format_candidate(result, candidate)
     for run in result.runs:
@@ -504,6 +512,7 @@ def show(
         if in_review and queue_task and queue_task.state == "review"
         else "",
         forge=None if blind else read_forge_links(context.space).get(task.id),
+        finding=RankingFinding() if blind else leaderboard.load_finding(context.space, task.id),
     )
 
 

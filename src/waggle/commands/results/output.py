@@ -12,9 +12,10 @@ from typing import Literal
 import msgspec
 
 from waggle.commands.context import Context
-from waggle.commands.verdict_text import format_verdict_lines
+from waggle.commands.verdict_text import format_choices, format_finding, format_verdict_lines
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import list_failures
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status, get_rule_label
 from waggle.ranking.rules import (
     DEFAULT_RULE,
@@ -170,6 +171,10 @@ class Choice(Model, frozen=True, kw_only=True):
     notes: list[str] = msgspec.field(default_factory=list)
     obeyed: list[SensitiveFile] = msgspec.field(default_factory=list)
     """Files that the winner changes and that the user's tools would load or run."""
+    finding: RankingFinding = RankingFinding()
+    """Whether the candidates agree, one is better, or they disagree, with the evidence."""
+    queued: bool = False
+    """Whether the candidates came from the queue."""
 
 
 def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
@@ -219,11 +224,17 @@ def format_denied_hosts(candidate: CandidateShape) -> Iterator[str]:
         yield f"! {describe_denied_hosts(candidate.denied_hosts)}"
 
 
+def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
+    """Yield which candidate ranks first and why, and what the candidates show about each other."""
+    yield sanitize_line(choice.said, 1000)
+    yield from format_finding(choice.finding, above=choice.said, brief=brief)
+
+
 def format_ranking(choice: Choice) -> Iterator[str]:
     yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
-    yield sanitize_line(choice.said, 300) if choice.places else "no candidates yet"
+    yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]
     names = build_display_names(place.candidate for place in choice.places)
     for place in choice.places:
         candidate = place.candidate
@@ -248,6 +259,7 @@ def format_ranking(choice: Choice) -> Iterator[str]:
             yield f"       ahead on {label}: {place.why}" if label else f"       {place.why}"
     for line in choice.disagreed:
         yield f"voted against the winner: {line}"
+    yield from format_choices(choice.finding, queued=choice.queued)
     yield from choice.notes
 
 

@@ -1,7 +1,7 @@
 """Collects what needs the user's attention: problems and pending decisions.
 
 Nothing is stored. An item exists while its condition holds, on every device that has the data.
-Items that block the most tasks come first.
+The riskiest candidates come first, and then the items that block the most tasks.
 """
 
 from __future__ import annotations
@@ -10,23 +10,23 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Literal
 
-from waggle.agents.races.race_status import is_race_running
+from msgspec.structs import replace
+
 from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
 from waggle.commands.results.question import QUESTION_FILE
-from waggle.commands.status.race_questions import list_tasks_awaiting_answer
-from waggle.commands.status.summary import RECENT_CANDIDATES
+from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.worker.summary import QueueSummary, WaitingTask, build_queue_summary
 from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.log.entry import format_writer
-from waggle.ranking import candidates, rulings, tiebreak, votes
+from waggle.ranking import rulings, tiebreak, votes
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import Verdict
-from waggle.state import runs, task_lists
+from waggle.state import task_lists
 from waggle.state.facts import FACTS, Fact
-from waggle.state.fields import get_task_state_candidate
 from waggle.state.registers import Register
 from waggle.state.replicas import list_replicas
 from waggle.state.tasks import read_task_fields
@@ -43,8 +43,6 @@ Kind = Literal[
 ]  # fmt: skip
 PROBLEM_KINDS = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
 """The kinds that are problems. All other kinds wait for a decision."""
-MAX_TASKS_RANKED = 40
-"""How many tasks with candidates are ranked."""
 MAX_ITEMS_PER_KIND = 50
 """How many items of each kind are listed."""
 
@@ -75,10 +73,12 @@ class Need(Model, frozen=True, kw_only=True):
     """The number of tasks that it blocks."""
     verdict: Verdict | None = None
     """The verdict of the candidate that `of` names."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
 
 
 class Needs(Model, frozen=True, kw_only=True):
-    """All items that need the user's attention, the most blocking first."""
+    """All items that need the user's attention, the riskiest and most blocking first."""
 
     wrong: tuple[Need, ...]
     waits: tuple[Need, ...]
@@ -103,7 +103,7 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
         *_list_member_problems(context),
         *_list_quarantined_items(context),
     ]
-    items.sort(key=lambda item: -item.holds_up)
+    items.sort(key=lambda item: (item.finding.sort_key, -item.holds_up))
     return Needs(
         wrong=tuple(item for item in items if item.kind in PROBLEM_KINDS),
         waits=tuple(item for item in items if item.kind not in PROBLEM_KINDS),
@@ -146,27 +146,18 @@ def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
                 task=task.task,
                 holds_up=task.holds_up,
                 verdict=task.verdict,
+                finding=task.finding,
             )
 
 
 def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     """Yield items for tasks whose candidates are not handled by the queue."""
-    db = context.space.refresh_view()
-    newest = dict.fromkeys(task for _, task in candidates.list_newest(db, RECENT_CANDIDATES))
-    titles = task_lists.read_open_titles(db, newest)
-    queue_tasks = {run.task for run in runs.list_worker_runs(db)} | reviewed
-    waiting = [
-        task
-        for task in newest
-        if task in titles and task not in queue_tasks and not is_race_running(context.space, task)
-    ]
-    ruled = rulings.filter_tasks_with_rulings(db, waiting)
-    for task in waiting[:MAX_TASKS_RANKED]:
-        if get_task_state_candidate(read_task_fields(db, task)) is None:
-            outcome = leaderboard.rank_candidates(context.space, task)
-            yield from _list_items_for_race_outcome(
-                context, titles[task], outcome, is_ruled=task in ruled
-            )
+    titles = list_open_races(context, reviewed)
+    ruled = rulings.filter_tasks_with_rulings(context.space.refresh_view(), titles)
+    for task, title in titles.items():
+        outcome = leaderboard.rank_candidates(context.space, task)
+        for need in _list_items_for_race_outcome(context, title, outcome, is_ruled=task in ruled):
+            yield replace(need, finding=outcome.finding)
 
 
 def _list_items_for_race_outcome(
@@ -184,7 +175,7 @@ def _list_items_for_race_outcome(
         elif best:
             yield Need(kind="failed", of=task, title=title, why=outcome.said, task=task)
         return
-    if outcome.equals and not is_ruled:
+    if (outcome.equals or outcome.finding.needs_person) and not is_ruled:
         question_item = _find_open_question(context, title, outcome)
         yield question_item or Need(kind="tied", of=task, title=title, why=outcome.said, task=task)
         return

@@ -1,11 +1,42 @@
-"""Unanswered questions of agents in races. The queue's questions are part of its snapshot."""
+"""What races leave to a person. The questions and reviews of the queue are in its snapshot."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
+from waggle.agents.races.race_status import is_race_running
 from waggle.commands.context import Context
+from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.commands.worker.summary import WaitingTask
+from waggle.ranking import candidates
 from waggle.state import runs, task_lists
 from waggle.state.agent_questions import list_questions
+from waggle.state.fields import get_task_state_candidate
+from waggle.state.tasks import read_task_fields
+
+MAX_TASKS_RANKED = 40
+"""How many tasks with candidates are ranked."""
+
+
+def list_open_races(context: Context, listed: Collection[str]) -> dict[str, str]:
+    """Return the titles of the open tasks whose candidates the queue does not handle, newest first.
+
+    Races that are still running, and the tasks in `listed`, are left out.
+    """
+    db = context.space.refresh_view()
+    newest = dict.fromkeys(task for _, task in candidates.list_newest(db, RECENT_CANDIDATES))
+    titles = task_lists.read_open_titles(db, newest)
+    queue_tasks = {*listed, *(run.task for run in runs.list_worker_runs(db))} if titles else ()
+    waiting = [
+        task
+        for task in newest
+        if task in titles and task not in queue_tasks and not is_race_running(context.space, task)
+    ]
+    return {
+        task: titles[task]
+        for task in waiting[:MAX_TASKS_RANKED]
+        if get_task_state_candidate(read_task_fields(db, task)) is None
+    }
 
 
 def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:

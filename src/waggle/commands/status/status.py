@@ -22,15 +22,16 @@ from waggle.commands.landing.untrusted import (
 from waggle.commands.members.output import list_agents
 from waggle.commands.operation import operation
 from waggle.commands.shared_files.scan import sync_shared_files
-from waggle.commands.status.race_questions import list_tasks_awaiting_answer
+from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.status.summary import (
     RECENT_CANDIDATES,
     count_open_candidates_and_tasks,
     count_race_tasks,
     list_unvoted_candidates,
 )
-from waggle.commands.verdict_text import format_label
+from waggle.commands.verdict_text import format_choices, format_finding, format_label
 from waggle.commands.worker.summary import (
+    TITLE_CHARS_MAX,
     QueueSummary,
     WaitingTask,
     build_queue_summary,
@@ -157,13 +158,17 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """How many of the `claimed` and `done` tasks in `tasks` belong to races."""
     has_remote: bool = True
     """Whether there is a remote to sync with, even if it was never used."""
+    open_races: tuple[WaitingTask, ...] = ()
+    """The finished races with several candidates of which none was taken, the riskiest first."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
     yield from format_questions(result.race_questions)
+    yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_linked_tasks(result.forge)
     if result.work:
         yield from format_queue_summary(result.work)
+    yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
     yield from format_untrusted_candidates(result.untrusted)
     for line in (
         *_format_logs(result),
@@ -171,6 +176,16 @@ def _format_status(result: StatusShape) -> Iterator[str]:
         *_format_pending_work(result),
     ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+
+
+def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
+    for race in races[:ROWS_MAX]:
+        label = "decide" if race.finding.needs_person else "race"
+        yield f"{label:<8} {shorten_id(race.task)} {sanitize_line(race.title, TITLE_CHARS_MAX)}"
+        lines = (*format_finding(race.finding), *format_choices(race.finding, queued=False))
+        yield from (f"  {line}" for line in lines)
+    if len(races) > ROWS_MAX:
+        yield f"… {len(races) - ROWS_MAX} more: `waggle status --json`"
 
 
 @operation("status", example="waggle status", show=_format_status, reads=True)
@@ -228,7 +243,17 @@ def status(context: Context) -> StatusShape:
         untrusted=count_untrusted_candidates(space),
         race_counts=count_race_tasks(db, context.runtime.now_ms()),
         has_remote=bool(remotes) or _has_configured_remote(space),
+        open_races=_list_races_with_findings(context),
     )
+
+
+def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
+    races = [
+        WaitingTask(task=task, title=title, why=finding.line, finding=finding)
+        for task, title in list_open_races(context, frozenset()).items()
+        if (finding := leaderboard.load_finding(context.space, task)).line
+    ]
+    return tuple(sorted(races, key=lambda race: race.finding.sort_key))
 
 
 def _find_latest_race(context: Context) -> LatestRace | None:
@@ -360,7 +385,8 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     race = result.race
     if race is not None and race.queued and result.work is not None:
         return  # The queue summary already covers these candidates, which need no votes.
-    if race is not None:
+    undecided = {other.task for other in result.open_races if other.finding.needs_person}
+    if race is not None and race.task not in undecided:
         yield _format_latest_race(race)
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
     if candidates.open:

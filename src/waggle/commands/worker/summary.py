@@ -15,7 +15,10 @@ from waggle.commands import verdict_text
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
 from waggle.log.entry import DEVICE_CHARS, format_writer
+from waggle.ranking.finding_text import list_choices
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.space import LocalSpace
 from waggle.state import claims, runs
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.model import Model
@@ -28,7 +31,7 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 DAY_MS = 24 * 3600 * 1000
@@ -52,6 +55,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The verdict on `result`."""
     waits_for: tuple[str, ...] = ()
     """The tasks that have to be done or approved first."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
 
 
 class ClientBackoff(Model, frozen=True, kw_only=True):
@@ -80,7 +85,7 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The number of tasks in each state."""
     failed: list[WaitingTask]
     for_you: list[WaitingTask]
-    """Tasks whose candidates need `approve` or `reject`."""
+    """Tasks whose candidates need `approve` or `reject`, the riskiest first."""
     resting: list[ClientBackoff]
     cost_microusd: int | None
     """The cost of the last 24 hours, as far as clients report it."""
@@ -139,7 +144,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     titles = {item.id: item.body.title for item in list_tasks_by_id(db, shown)}
     candidates = [task.result for task in shown.values() if task.result]
     verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
-    tasks = _build_waiting_task_models(cached, shown, titles, verdicts)
+    tasks = _build_waiting_task_models(context.space, cached, shown, titles, verdicts)
     by_candidate = {task.result: task for task in tasks}
     results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
     races = status_cache.select_races_outside_queue(
@@ -179,12 +184,13 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
 
 
 def _build_waiting_task_models(
+    space: LocalSpace,
     cached: CachedStatus,
     shown: Mapping[str, CachedTask],
     titles: Mapping[str, str],
     verdicts: Mapping[str, Verdict],
 ) -> list[WaitingTask]:
-    """Describe the `shown` tasks, starting with those that block the most others."""
+    """Describe the `shown` tasks, the riskiest first, then those that block the most others."""
     blocked_counts = Counter(
         needed for cached_task in cached.tasks.values() for needed in cached_task.waits_for
     )
@@ -197,10 +203,13 @@ def _build_waiting_task_models(
             holds_up=blocked_counts[task],
             verdict=verdicts.get(cached_task.result or ""),
             waits_for=cached_task.waits_for,
+            finding=leaderboard.load_finding(space, task, cached_task.result)
+            if cached_task.result or cached_task.state == "failed"
+            else RankingFinding(),
         )
         for task, cached_task in shown.items()
     ]
-    return sorted(tasks, key=lambda task: -task.holds_up)
+    return sorted(tasks, key=lambda task: (task.finding.sort_key, -task.holds_up))
 
 
 def _list_paused_agents(
@@ -232,6 +241,7 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield from verdict_text.format_heading_with_reason(
             _format_heading("failed", task), task.why
         )
+        yield from _format_finding(task)
     if len(summary.failed) > ROWS_MAX:
         yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
     elif summary.failed:
@@ -269,16 +279,23 @@ def _format_heading(label: str, task: WaitingTask) -> str:
     return f"{label:<8} {shorten_id(task.result or task.task)} {title}{waiting}"
 
 
+def _format_finding(task: WaitingTask) -> Iterator[str]:
+    yield from (f"  {line}" for line in verdict_text.format_finding(task.finding, above=task.why))
+
+
 def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
     for task in reviews[:REVIEWS_MAX]:
         yield _format_heading("review", task)
         yield from verdict_text.format_heading_with_reason("  needs review", task.why)
         evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
+        yield from _format_finding(task)
         yield from (f"  {line}" for line in evidence)
+        yield from (f"  {line}" for line in verdict_text.format_choices(task.finding, queued=True))
+    # One command for all would take a side in each disagreement.
+    candidates = [task.result or "" for task in reviews if not list_choices(task.finding)]
     if len(reviews) > REVIEWS_MAX:
         yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
-    elif reviews:
-        candidates = [task.result or "" for task in reviews]
+    elif candidates:
         releases = f", which releases {format_count(held, 'held task')}" if held else ""
         command = verdict_text.format_approve_command(candidates)
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
@@ -302,16 +319,29 @@ def _format_landing(summary: QueueSummary) -> Iterator[str]:
         yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"
     if summary.verdicts:
         yield f"  {verdict_text.format_counts(summary.verdicts)}"
+    yield from _format_compared_candidates(summary.results)
     yield from _format_unverified_candidates(summary.results)
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
         yield f"  added packages: {format_truncated_list(packages, 10)}"
+    if strays := sorted({path for verdict in verdicts for path in verdict.stray_files}):
+        yield f"  stray files: {format_truncated_list(strays, 10)}"
     if summary.already_failing:
         yield (
             f"tests    {verdict_text.format_already_failing(summary.already_failing, summary.onto)}"
         )
     if summary.flaky_tests:
         yield f"flaky    {format_test_names(summary.flaky_tests, FLAKY_MAX)}"
+
+
+def _format_compared_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the candidates that would land and had rivals, the riskiest first."""
+    compared = [task for task in tasks_to_land if task.finding.line or task.finding.level]
+    for task in sorted(compared, key=lambda task: task.finding.sort_key)[:ROWS_MAX]:
+        yield f"  {shorten_id(task.result or '')} {sanitize_line(task.title, TITLE_CHARS_MAX)}"
+        yield from (f"  {line}" for line in _format_finding(task))
+    if len(compared) > ROWS_MAX:
+        yield f"  … {len(compared) - ROWS_MAX} more with several candidates: `waggle next`"
 
 
 def _format_unverified_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from waggle.log.entry import format_writer
+from waggle.ranking import finding_text
+from waggle.ranking.findings import RankingFinding, RivalFailure
 from waggle.ranking.verdicts import NAMES_MAX, format_verdict, iter_evidence_lines
 from waggle.space import LocalSpace
 from waggle.state.runs import list_run_usage
@@ -16,6 +18,9 @@ from waggle.utils.markdown import escape_markdown
 from waggle.utils.text import format_count, format_test_names, shorten_id
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling import leaderboard
+
+FAILURES_SHOWN = 3
+"""A table has at most this many candidates, and this many failing tests of each."""
 
 
 def build_pull_request_text(
@@ -31,9 +36,45 @@ def build_pull_request_text(
         task = queue.tasks.get(queue.candidates[candidate].task)
         title = escape_markdown(task.title if task else "")
         paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
-    for candidate in candidates:
-        paragraphs += _describe_candidate(space, queue.candidates[candidate])
+    for candidate, finding in load_findings_by_risk(space, queue, candidates):
+        paragraphs += _describe_candidate(space, candidate, finding)
     return "\n\n".join(paragraphs) + "\n"
+
+
+def load_findings_by_risk(
+    space: LocalSpace, queue: QueueState, candidates: Iterable[str]
+) -> list[tuple[QueuedCandidate, RankingFinding]]:
+    """Return `candidates` with the findings of their tasks, the riskiest first."""
+    pairs = [
+        (candidate, leaderboard.load_finding(space, candidate.task, candidate.id))
+        for candidate in map(queue.candidates.__getitem__, candidates)
+    ]
+    return sorted(pairs, key=lambda pair: pair[1].sort_key)
+
+
+def describe_finding(finding: RankingFinding) -> Iterator[str]:
+    """Yield paragraphs with the line, the level and a table of the assertions side by side."""
+    reason = finding.review_reason and f"the reviewer's reason: {finding.review_reason}"
+    lines = (finding.line, finding_text.format_agreement(finding), reason)
+    yield from (escape_markdown(line) for line in lines if line)
+    if groups := finding_text.group_failures_by_candidate(finding)[:FAILURES_SHOWN]:
+        rows = (
+            [
+                escape_markdown(f"{shorten_id(first.candidate)} by {first.agent}")
+                for first, *_ in groups
+            ],
+            ["---" for _ in groups],
+            ["<br><br>".join(map(_format_failure, group[:FAILURES_SHOWN])) for group in groups],
+        )
+        yield "\n".join(f"| {' | '.join(cells)} |" for cells in rows)
+
+
+def _format_failure(failure: RivalFailure) -> str:
+    # A forge would join a closing keyword to a reference on the next line, so this is one line.
+    assertion = " ".join(failure.assertion.split())
+    return escape_markdown(
+        ": ".join(filter(None, (finding_text.format_failure(failure), assertion)))
+    )
 
 
 def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
@@ -48,15 +89,19 @@ def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
     return "All tests pass."
 
 
-def _describe_candidate(space: LocalSpace, candidate: QueuedCandidate) -> Iterator[str]:
+def _describe_candidate(
+    space: LocalSpace, candidate: QueuedCandidate, finding: RankingFinding
+) -> Iterator[str]:
     task = find_task(space.refresh_view(), candidate.task)
     yield f"## {escape_markdown(task.body.title)}"
     if task.body.prompt:
         yield "\n".join(f"> {escape_markdown(line)}" for line in task.body.prompt.splitlines())
+    yield from describe_finding(finding)
     facts = list_candidate_facts(space, candidate)
     outcome = leaderboard.rank_candidates(space, task.id)
     if others := len(outcome.places) - 1:
-        facts.append(f"{format_count(others, 'other candidate')}; {outcome.said}")
+        reason = "" if finding.line else f"; {outcome.said}"
+        facts.append(f"{format_count(others, 'other candidate')}{reason}")
     yield format_fact_list(facts)
 
 

@@ -12,6 +12,7 @@ import msgspec
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
 from waggle.ranking.ballot import Ballot, BallotCandidate
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
@@ -120,6 +121,24 @@ def _rank_candidates(
         else None,
     )
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
+
+
+def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:
+    """Return the finding of `task`, to be shown with `candidate` if one is given.
+
+    The level describes the candidate that ranks first, so it is left out for any other. So is a
+    line that only explains the ranking.
+    """
+    if candidates.count_for_task(space.refresh_view(), task) < 2:
+        return RankingFinding()
+    ranked = rank_candidates(space, task)
+    finding = ranked.finding
+    is_other = ranked.places and candidate not in {None, ranked.places[0].candidate.id}
+    return msgspec.structs.replace(
+        finding,
+        line="" if finding.kind == "none" else finding.line,
+        level=None if is_other and finding.kind != "disagree" else finding.level,
+    )
 
 
 def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | None) -> None:
