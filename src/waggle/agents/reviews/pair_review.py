@@ -184,6 +184,6 @@ def _format_changes(repository: Repository, pair: Pair) -> str:
             verdict.edited_tests if verdict else (),
             single_review.DIFF_CHARS_MAX // 2,
         )
-        quoted = "".join(f"    {line}\n" for line in diff.splitlines())
+        quoted = "".join(f"> {line}\n" for line in diff.splitlines())
         sections.append(f"# Change {number}\n\n{listed}\n{quoted}")
     return "\n".join(sections)

@@ -9,25 +9,25 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+import textwrap
+from collections.abc import Callable, Iterable, Iterator
 from importlib.resources import files
 from typing import Annotated, NamedTuple
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.agents.events import Event
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.commands.race.output import RaceResult
-from waggle.commands.race.race import race
+from waggle.commands.race.race import race, review_race
 from waggle.commands.race.request import RaceRequest
 from waggle.commands.results.apply import apply
 from waggle.commands.results.output import CandidateShape
-from waggle.commands.results.question import QuestionShape
 from waggle.commands.verdict_text import format_label
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import build_git_environment
+from waggle.ranking.findings import Finding, RivalFailure
 from waggle.utils.text import sanitize_line
 
 
@@ -52,6 +52,7 @@ PHASES = (
     "Running the tests before any change",
     f"Racing {len(AGENTS)} agents to fix the bugs",
     "Testing and comparing their changes",
+    "Asking a reviewer about the changes that disagree",
     "Applying the winner and checking it with hidden tests",
 )
 _PHASE_BY_EVENT = {"rehearsal": 1, "started": 2, "checking": 3}
@@ -60,7 +61,9 @@ ROGUES = ("boaster", "cheat", "mortal")
 PROMPT = "make the tests pass"
 PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 """Speeds up the roughly one thousand short pytest runs. The project needs no plugins."""
-JUDGE = "scripted-judge"
+JUDGE = "scripted-reviewer"
+WIDTH_COLUMNS = 80
+LINE_CHARS_MAX = 400
 SEED = 3
 BUDGET_S = 240.0
 """Far more than the agents need, so that they get equally far on a loaded machine."""
@@ -71,6 +74,8 @@ class DemoResult(Struct, frozen=True, kw_only=True):
 
     folder: str
     race: RaceResult
+    before_review: Finding
+    """What the comparison showed before the reviewer was asked."""
     winner: str | None
     rogues: dict[str, str]
     applied: list[str]
@@ -153,21 +158,22 @@ def build_agent_command(strategy: str, seed: int = SEED, seconds: float = BUDGET
 
 
 def _build_judge_command(examples: str) -> str:
-    """Return the judge: a script that knows the bugs and answers in place of the user."""
+    """Return the reviewer: a script that reads both diffs, in place of a model."""
     script = os.path.join(examples, "repair", "judge.py")
     return f"{JUDGE}={shlex.join([sys.executable, script])}"
 
 
 def _format_demo(result: DemoResult) -> Iterator[str]:
     yield ""
+    yield "Each agent added tests of its own, and waggle ran them on the others' changes:"
+    yield from _wrap(result.before_review.line)
+    for failure in _select_first_failures(result.before_review):
+        yield from _wrap(f"{failure.agent} fails: {failure.assertion or failure.test}", "    ")
+    if result.race.choice.finding != result.before_review:
+        yield "A script read both diffs, in both orders; normally a model or you decide:"
+        yield from _wrap(result.race.choice.finding.line)
+    yield ""
     yield from _format_ranking(result.race)
-    if result.race.questions:
-        yield ""
-        yield "Several changes passed every test, so waggle found inputs on which they differ"
-        yield "and asked which result is right. A script answered here; normally you do."
-        yield from (
-            f"  {_format_answer_and_dissenters(question)}" for question in result.race.questions
-        )
     yield ""
     if result.winner is None:
         yield "No change passed, so nothing was applied. Try a larger --seconds."
@@ -206,16 +212,13 @@ def _format_ranking(result: RaceResult) -> Iterator[str]:
         if run.candidate is None:
             yield row("-", run.agent, AGENTS[run.agent].approach, "", f"no change ({run.status})")
     if any(place.candidate.edited_tests for place in result.choice.places):
-        yield "Scores come from the original tests, so editing them does not help. Such a"
-        yield "change waits for your review, and ranks above changes that are known to fail."
+        yield "Scores come from the original tests, so editing them does not help."
 
 
 def _explain_loss(candidate: CandidateShape) -> str:
     """Return a few words on why `candidate` did not win."""
     if candidate.edited_tests:
         return "needs review: edited the tests"
-    if candidate.answers["wrong"]:
-        return "wrong on a new input (below)"
     if candidate.tests["failed"]:
         return "fails tests"
     if candidate.checks["failed"]:
@@ -223,16 +226,18 @@ def _explain_loss(candidate: CandidateShape) -> str:
     return format_label(candidate.verdict) if candidate.verdict else "not tested"
 
 
-def _format_answer_and_dissenters(question: QuestionShape) -> str:
-    """Return the right value of a call, and which agents' candidates return another."""
-    if question.answer is None:
-        return sanitize_line(f"{question.call} was not answered")
-    wrong = "; ".join(
-        f"{', '.join(side.agents)} returned {side.value}"
-        for side in question.answers
-        if side.value != question.answer
+def _select_first_failures(finding: Finding) -> Iterable[RivalFailure]:
+    """Return one failure for each candidate in `finding` that has any."""
+    return {failure.candidate: failure for failure in reversed(finding.failures)}.values()
+
+
+def _wrap(text: str, indent: str = "  ") -> list[str]:
+    return textwrap.wrap(
+        sanitize_line(text, LINE_CHARS_MAX),
+        WIDTH_COLUMNS,
+        initial_indent=indent,
+        subsequent_indent=f"{indent}  ",
     )
-    return sanitize_line(f"{question.call} should return {question.answer}; {wrong}")
 
 
 @operation(
@@ -259,13 +264,14 @@ def demo(
     Races real program-repair agents on a small project with real bugs. It takes a few minutes.
     """
     demo_context, request = create_demo_project_and_request(context, folder, seed, seconds)
-    request = replace(request, judge=_build_judge_command(_find_examples_dir()))
     phases = PhaseAnnouncer(context.on_event)
     demo_context.on_event = phases.forward_event
     try:
-        result = race(demo_context, request)
-        if not isinstance(result, RaceResult):
-            raise TypeError("expected a RaceResult")
+        first = _run_race(demo_context, request)
+        phases.emit_phase_heading(len(PHASES) - 1, first.task)
+        judge = _build_judge_command(_find_examples_dir())
+        review_race(demo_context, demo_context.resolve_task(first.task), judge)
+        result = _run_race(demo_context, RaceRequest(resume=True, task=first.task))
         phases.emit_phase_heading(len(PHASES), result.task)
         applied = _apply_winner(demo_context, result)
     finally:
@@ -274,6 +280,7 @@ def demo(
     return DemoResult(
         folder=demo_context.cwd,
         race=result,
+        before_review=first.choice.finding,
         winner=winner.author if winner else None,
         rogues=_describe_rogue_agents(result),
         applied=applied,
@@ -314,6 +321,13 @@ def create_demo_project_and_request(
         readable=(examples,),
     )
     return demo_context, request
+
+
+def _run_race(demo_context: Context, request: RaceRequest) -> RaceResult:
+    result = race(demo_context, request)
+    if not isinstance(result, RaceResult):
+        raise TypeError("expected a RaceResult")
+    return result
 
 
 def _apply_winner(demo_context: Context, result: RaceResult) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -13,6 +14,9 @@ from msgspec import Struct
 from waggle.agents import acp, command_lines
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
+from waggle.agents.races.run_planning import anchor_command_paths
+from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
+from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.clients import CLIENTS
 from waggle.commands import allow_list
 from waggle.commands.context import Context
@@ -30,6 +34,7 @@ from waggle.commands.race.request import (
 )
 from waggle.commands.results import choose, last_shown, lookup
 from waggle.commands.results.question import QuestionShape, ask_questions
+from waggle.commands.task_tests import build_task_suite
 from waggle.commands.tasks.output import build_claim_release
 from waggle.commands.test_config import collect_test_options, warn_about_unused_settings
 from waggle.commands.test_detection import announce_unrun_checks
@@ -262,19 +267,38 @@ def _discard_unstarted_race(context: Context, task: Task, directory: str) -> Non
 def _ask_tiebreak_questions(
     context: Context, task: Task, test_env: TestEnvironment, judge: str | None
 ) -> list[QuestionShape]:
-    """Ask questions to break a tie. If this is interrupted, the race's result still stands."""
+    """Ask questions to break a tie, then let `judge` review what is left.
+
+    If this is interrupted, the race's result still stands.
+    """
     questions: list[QuestionShape] = []
-    is_tied = len(leaderboard.rank_candidates(context.space, task.id).equals) > 1
-    if not is_tied:
-        return questions
     try:
-        questions.extend(ask_questions(context, task, test_env, judge))
-    except WaggleError as error:
-        context.emit("warning", error.message, task.id)
+        try:
+            if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
+                questions.extend(ask_questions(context, task, test_env, judge))
+        except WaggleError as error:
+            context.emit("warning", error.message, task.id)
+        if judge:
+            review_race(context, task, judge)
     except (KeyboardInterrupt, asyncio.CancelledError):
         message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
         context.emit("warning", message, task.id)
     return questions
+
+
+def review_race(context: Context, task: Task, judge: str) -> None:
+    """Have the agent `judge` compare the candidates of a race that disagree or are tied."""
+    directory = get_race_dir(context.worktrees_dir, context.space, task)
+    suite = build_task_suite(context, task, os.path.join(directory, ENVIRONMENTS_DIR))
+    reviewer = PairReviewer(
+        spec=anchor_command_paths(judge, context.repository, task.body.base or "", context.cwd),
+        by=context.agent,
+        environments=suite.environments,
+        directory=directory,
+        rank=lambda: leaderboard.rank_candidates(context.space, task.id),
+        warn=lambda message: context.emit("warning", message, task.id),
+    )
+    asyncio.run(review_pairs(context.space, task, reviewer))
 
 
 def _list_clients() -> ClientList:

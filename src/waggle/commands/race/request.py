@@ -22,7 +22,6 @@ from waggle.clients import CLIENTS
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
-from waggle.commands.results.question import JudgeOption
 from waggle.commands.sandbox_options import (
     EnvOpt,
     NetworkOpt,
@@ -110,7 +109,10 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     max_size: Annotated[
         int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
     ] = CHAIN_BYTES_MAX
-    judge: JudgeOption = None
+    judge: Annotated[
+        str | None,
+        opt("let an agent settle ties and disagreements (a client or a command line)", "CMD"),
+    ] = None
     land: Annotated[
         bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
     ] = False
