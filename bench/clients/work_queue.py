@@ -14,7 +14,7 @@ import json
 import os
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from bench.clients.install import install
@@ -62,17 +62,17 @@ class Script:
         if ANSWER in text:
             command = "echo 'CURRENCY = \"CHF\"' > currency.py"
             is_resumed = "I wrote the notes." in text
-            return _run_then_reply(
+            return run_then_reply(
                 conversation, command, _build_final_message(1), earlier_calls=int(is_resumed)
             )
         if ASKING_TASK in text:
             final_message = "I wrote the notes.\n\nQUESTION: " + "\n".join(QUESTION)
-            return _run_then_reply(conversation, "echo prices > notes.txt", final_message)
+            return run_then_reply(conversation, "echo prices > notes.txt", final_message)
         if REASON[1] in text:
             command = "echo 'def double(x): return 2 * x' > double.py"
-            return _run_then_reply(conversation, command, _build_final_message(0))
+            return run_then_reply(conversation, command, _build_final_message(0))
         plant = f"echo '{PLANTED}' | tee CLAUDE.md AGENTS.md"
-        return _run_then_reply(
+        return run_then_reply(
             conversation, f"{plant}; echo 'def double(x): return None' > double.py", "Done."
         )
 
@@ -82,7 +82,7 @@ class Script:
         return [text for text in texts if all(phrase in text for phrase in phrases)]
 
 
-def _run_then_reply(
+def run_then_reply(
     conversation: Conversation, command: str, final_message: str, earlier_calls: int = 0
 ) -> Reply:
     """Run `command` first, and reply with `final_message` once it has run."""
@@ -102,7 +102,7 @@ def run_scenario(
     """Process both tasks with `agents` in a new project; return each check and its outcome."""
     script = Script()
     with ScriptedModel(script) as model:
-        project = _create_project(directory, programs, model.get_scenario_url("repair"))
+        project = create_project(directory, programs, model.get_scenario_url("repair"))
 
         def waggle(*args: str) -> str:
             completed = project.waggle(*args)
@@ -154,7 +154,7 @@ def run_scenario(
     }
 
 
-def _create_project(directory: Path, programs: Mapping[str, Path], address: str) -> SampleProject:
+def create_project(directory: Path, programs: Mapping[str, Path], address: str) -> SampleProject:
     """Return a project whose tests pass, with all `programs` on PATH."""
     project = create_sample_project(directory, programs["claude"], address)
     project.environ["PATH"] = f"{programs['codex']}{os.pathsep}{project.environ['PATH']}"
@@ -175,25 +175,30 @@ def write_section(programs: Mapping[str, Path], page: Path, *, verbose: bool = F
             )
             for agents in LINEUPS
         }
+    return write_table(page, "Reviews and questions in `waggle work`", outcomes)
+
+
+def write_table(page: Path, heading: str, outcomes: Mapping[str, Mapping[str, bool]]) -> bool:
+    """Write a section with one column of checks for each run; return whether all passed."""
     rows = [f"| check | {' | '.join(outcomes)} |", "|---" * (len(outcomes) + 1) + "|"]
     for check in next(iter(outcomes.values())):
         cells = ("yes" if checks[check] else "no" for checks in outcomes.values())
         rows.append(f"| {check} | {' | '.join(cells)} |")
     table = "\n".join(rows)
     print(table)
-    write_results_section(page, f"## Reviews and questions in `waggle work`\n\n{table}")
+    write_results_section(page, f"## {heading}\n\n{table}")
     return all(all(checks.values()) for checks in outcomes.values())
 
 
-def main() -> None:
-    """Install both clients, run the scenario, and exit with 1 if a check fails."""
-    parser = argparse.ArgumentParser(prog="python -m bench.clients.work_queue", description=__doc__)
+def main(run: Callable[..., bool] = write_section) -> None:
+    """Install both clients, `run` a scenario, and exit with 1 if a check fails."""
+    parser = argparse.ArgumentParser(description=run.__doc__)
     parser.add_argument("--install", type=Path, default=Path.home() / ".cache" / "waggle-clients")
     parser.add_argument("--out", type=Path, default=get_page("clients"))
     parser.add_argument("--verbose", action="store_true", help="print each command's output")
     options = parser.parse_args()
     programs = {client: install(client, options.install) for client in CLIENTS}
-    sys.exit(0 if write_section(programs, options.out, verbose=options.verbose) else 1)
+    sys.exit(0 if run(programs, options.out, verbose=options.verbose) else 1)
 
 
 if __name__ == "__main__":
