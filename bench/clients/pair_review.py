@@ -21,7 +21,7 @@ from bench.clients.script import Conversation, Reply
 from bench.clients.work_queue import REVIEW_REQUEST
 
 HEADING = "Reviews of two candidates"
-MODES = ("race --judge claude", "race --judge codex", "work --race")
+MODES = ("race --judge claude", "race --judge codex", "work --race 2")
 TASK = "Write a function half in half.py that rounds up"
 PAIR_REQUEST = "Compare two changes that other agents made"
 UP, DOWN = "(x + 1) // 2", "x // 2"
