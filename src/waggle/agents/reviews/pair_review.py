@@ -22,8 +22,9 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.comparisons import ASSERTION_CHARS_MAX, Comparison, ComparisonSide
+from waggle.ranking.comparisons import ASSERTION_CHARS_MAX, Comparison
 from waggle.ranking.outcome import Outcome
+from waggle.ranking.rivals import get_side
 from waggle.ranking.verdicts import format_verdict, iter_evidence_lines
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
@@ -104,14 +105,10 @@ def find_pair_to_review(outcome: Outcome) -> Pair | None:
     by_id = {place.candidate.id: place.candidate for place in outcome.places}
     leader, *rivals = (by_id[candidate] for candidate in outcome.finding.candidates)
     for rival in rivals:
-        side = _find_side(leader, rival)
+        side = get_side(leader, rival.id)
         if side and not side.pair.reviewer and (side.failed or side.pair.level != "same change"):
             return leader, rival
     return None
-
-
-def _find_side(candidate: BallotCandidate, rival: BallotCandidate) -> ComparisonSide | None:
-    return next((side for side in candidate.comparisons if side.rival == rival.id), None)
 
 
 async def _review_in_both_orders(
@@ -173,7 +170,7 @@ def _format_changes(repository: Repository, pair: Pair) -> str:
     """Describe both candidates without their authors. No untrusted text can start a line."""
     sections = []
     for number, (candidate, rival) in enumerate((pair, pair[::-1]), 1):
-        side, verdict = _find_side(candidate, rival), candidate.verdict
+        side, verdict = get_side(candidate, rival.id), candidate.verdict
         facts = [format_verdict(verdict), *iter_evidence_lines(verdict)] if verdict else []
         if side:
             facts.append(f"{side.ran} of the other change's tests ran on it")

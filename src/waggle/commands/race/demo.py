@@ -9,12 +9,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import textwrap
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from importlib.resources import files
 from typing import Annotated, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.events import Event
 from waggle.commands.context import Context
@@ -24,11 +24,10 @@ from waggle.commands.race.race import race, review_race
 from waggle.commands.race.request import RaceRequest
 from waggle.commands.results.apply import apply
 from waggle.commands.results.output import CandidateShape
-from waggle.commands.verdict_text import format_label
+from waggle.commands.verdict_text import format_finding, format_label
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import build_git_environment
-from waggle.ranking.findings import Finding, RivalFailure
-from waggle.utils.text import sanitize_line
+from waggle.ranking.findings import RankingFinding
 
 
 class DemoAgent(NamedTuple):
@@ -62,8 +61,6 @@ PROMPT = "make the tests pass"
 PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 """Speeds up the roughly one thousand short pytest runs. The project needs no plugins."""
 JUDGE = "scripted-reviewer"
-WIDTH_COLUMNS = 80
-LINE_CHARS_MAX = 400
 SEED = 3
 BUDGET_S = 240.0
 """Far more than the agents need, so that they get equally far on a loaded machine."""
@@ -74,7 +71,7 @@ class DemoResult(Struct, frozen=True, kw_only=True):
 
     folder: str
     race: RaceResult
-    before_review: Finding
+    before_review: RankingFinding
     """What the comparison showed before the reviewer was asked."""
     winner: str | None
     rogues: dict[str, str]
@@ -165,13 +162,11 @@ def _build_judge_command(examples: str) -> str:
 
 def _format_demo(result: DemoResult) -> Iterator[str]:
     yield ""
-    yield "Each agent added tests of its own, and waggle ran them on the others' changes:"
-    yield from _wrap(result.before_review.line)
-    for failure in _select_first_failures(result.before_review):
-        yield from _wrap(f"{failure.agent} fails: {failure.assertion or failure.test}", "    ")
-    if result.race.choice.finding != result.before_review:
-        yield "A script read both diffs, in both orders; normally a model or you decide:"
-        yield from _wrap(result.race.choice.finding.line)
+    yield "The agents added tests, and waggle ran them on each other's changes:"
+    yield from (f"  {line}" for line in format_finding(result.before_review))
+    if (after := result.race.choice.finding) != result.before_review:
+        yield "A script then read both diffs, in both orders. Normally a model or you decide:"
+        yield from (f"  {line}" for line in format_finding(replace(after, failures=(), level=None)))
     yield ""
     yield from _format_ranking(result.race)
     yield ""
@@ -224,20 +219,6 @@ def _explain_loss(candidate: CandidateShape) -> str:
     if candidate.checks["failed"]:
         return "fails the final checks"
     return format_label(candidate.verdict) if candidate.verdict else "not tested"
-
-
-def _select_first_failures(finding: Finding) -> Iterable[RivalFailure]:
-    """Return one failure for each candidate in `finding` that has any."""
-    return {failure.candidate: failure for failure in reversed(finding.failures)}.values()
-
-
-def _wrap(text: str, indent: str = "  ") -> list[str]:
-    return textwrap.wrap(
-        sanitize_line(text, LINE_CHARS_MAX),
-        WIDTH_COLUMNS,
-        initial_indent=indent,
-        subsequent_indent=f"{indent}  ",
-    )
 
 
 @operation(
