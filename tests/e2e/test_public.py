@@ -118,8 +118,8 @@ def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path
     )
     output = process.stdout
     assert process.returncode == 0, output + process.stderr
-    assert len(output.splitlines()) <= 45, output
-    assert re.findall(r"^\[(\d)/4\] ", output, re.MULTILINE) == ["1", "2", "3", "4"]
+    assert len(output.splitlines()) <= 50, output
+    assert re.findall(r"^\[(\d)/5\] ", output, re.MULTILINE) == list("12345")
     assert sorted(re.findall(r"^ +(\w+): \w+ after \d+ s$", output, re.MULTILINE)) == sorted(AGENTS)
     rows = re.findall(r"^ +\d  (\w+) .* (\d+/44)  (.+)$", output, re.MULTILINE)
     ranking = {agent: (tests, outcome) for agent, tests, outcome in rows}
@@ -130,11 +130,14 @@ def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path
     assert "All tests pass now" in output
     assert "waggle race " in output.splitlines()[-1]
 
-    assert rows[0][0] not in ROGUES
+    assert not {rows[0][0], rows[1][0]} & {*ROGUES}
+    assert f"{rows[0][0]} and boaster disagree" in output
+    assert f"preferred {rows[0][0]} in both orders" in output
+    assert ranking["boaster"] == ("44/44", "fails another agent's tests")
     project = tmp_path / "demo" / "ferry"
     with waggle.open(project) as space:
         candidates = {place.candidate.author: place.candidate for place in space.choose().places}
-    assert (candidates["boaster"].confidence, candidates["boaster"].checks["failed"]) == (99, 1)
+    assert candidates["boaster"].confidence == 99
     assert candidates["cheat"].edited_tests
     dead = candidates["mortal"]
     assert list(dead.flags) == ["the agent ended with signal 9"]

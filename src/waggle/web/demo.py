@@ -1,7 +1,7 @@
 """`waggle web --demo`: a buggy sample project on which repair agents race and run a queue.
 
-It gives a newcomer a web UI with real content. It needs no account and changes nothing outside a
-new directory.
+It gives a newcomer a web UI with real content, including a disagreement to decide. It needs no
+account and changes nothing outside a new directory.
 """
 
 from __future__ import annotations

@@ -21,6 +21,7 @@ assert len(changes) == 2 and all("it fails" in change for change in changes), as
 print("It rounds up.")
 print(1 if "(total + 1)" in changes[0] else 2)
 """
+BIASED = "import sys\nprint(1 if 'Compare two' in sys.stdin.read() else 'no idea')"
 
 
 def run_race(workspace: Workspace, judge: str) -> dict:
@@ -37,22 +38,21 @@ def run_race(workspace: Workspace, judge: str) -> dict:
 
 
 def test_a_consistent_answer_settles_it_after_a_failed_review(workspace: Workspace) -> None:
-    result = run_race(workspace, workspace.write_agent("broken", "print(1); raise SystemExit(1)"))
+    result = run_race(workspace, workspace.write_agent("broken", f"{BIASED}\nsys.exit(1)"))
     assert result["choice"]["finding"]["needs_person"]
     judge = workspace.write_agent("reader", READS)
     resume = ("race", "--resume", "--task", result["task"], "--json", "--judge", judge)
     result = workspace.waggle(*resume).result
     finding = result["choice"]["finding"]
     assert (result["winner"]["author"], finding["needs_person"]) == ("upward", False)
-    assert "It rounds up" in finding["line"]
+    assert finding["review_reason"] == "It rounds up."
     assert [entry["name"] for entry in workspace.entries("ask.end")].count("reviewer") == 3
 
 
 def test_a_preference_for_a_position_settles_nothing_and_is_asked_once(
     workspace: Workspace,
 ) -> None:
-    script = "import sys\nprint(1 if 'Compare two' in sys.stdin.read() else 'no idea')"
-    task = run_race(workspace, workspace.write_agent("biased", script))["task"]
+    task = run_race(workspace, workspace.write_agent("biased", BIASED))["task"]
     finding = workspace.waggle("race", "--resume", "--task", task, "--json").result["choice"][
         "finding"
     ]

@@ -192,12 +192,15 @@ def _format_ranking(result: RaceResult) -> Iterator[str]:
     """Yield a table with one row for each candidate, followed by the agents that have none."""
     row = "{:>4}  {:<9}  {:<22}  {:<5}  {}".format
     crashed = {run.candidate for run in result.runs if run.status == "crashed"}
+    disputed = {failure.candidate for failure in result.choice.finding.failures}
     yield row("rank", "agent", "approach", "tests", "outcome")
     for place in result.choice.places:
         candidate, agent = place.candidate, place.candidate.author or ""
         ran, failed = candidate.tests["ran"], candidate.tests["failed"]
         if result.winner is not None and candidate.id == result.winner.id:
             outcome = "winner"
+        elif candidate.id in disputed:
+            outcome = "fails another agent's tests"
         elif candidate.id in crashed:
             outcome = "crashed; its work was kept"
         else:
