@@ -246,8 +246,9 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
             yield f"      `waggle apply {name}` copies it into your working tree"
             return
         yield f"next: `waggle diff {name}` shows the best candidate's changes"
-        if best.taken_back:
-            path = sanitize_line(shlex.quote(best.taken_back[0]), 80)
+        strays = best.verdict.stray_files if best.verdict else ()
+        if reverted := [path for path in best.taken_back if path not in strays]:
+            path = sanitize_line(shlex.quote(reverted[0]), 80)
             allow = f"waggle task edit {task} --work {path}"
             yield f"to allow changes to {path}, run `{allow}`, then `waggle check {name}`"
         return
