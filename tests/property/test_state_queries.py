@@ -257,7 +257,7 @@ CANDIDATE_AND_FILE_KINDS = (Remark, ResultBreaks, ResultChosen, ResultLanded, Fi
 def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, seed: int) -> None:
     trusted = {log.replica for log in world.logs[:2]}
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
-        assert branch.read_race_winners(view.db, trusted) == {
+        assert branch.read_race_winners(view.db, trusted).keys() == {
             body.candidate
             for entry, body in select_entries(world.entries, ResultChosen)
             if entry.replica in trusted

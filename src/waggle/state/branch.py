@@ -258,13 +258,14 @@ def read_latest_blame_by_candidate(
     }
 
 
-def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> set[str]:
-    """Return the candidates that won races on `trusted` devices."""
+def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, int]:
+    """Return the candidates that won races on `trusted` devices, each with the time of that."""
     rows = db.execute(
-        "SELECT candidate FROM result_chosen WHERE replica IN (SELECT value FROM json_each(?))",
+        "SELECT candidate, max(at) FROM result_chosen"
+        " WHERE replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
         (encode_json_array(trusted),),
     )
-    return {candidate for (candidate,) in rows}
+    return dict(rows.fetchall())
 
 
 def list_landed_candidates(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tuple[str, str]]:

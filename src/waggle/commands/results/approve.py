@@ -213,6 +213,15 @@ def _find_candidate_in_review(context: Context, task: str, snapshot: Snapshot | 
     ballot = leaderboard.load_ballot(context.space, task)
     if snapshot is not None and task in snapshot.tasks:
         queued = snapshot.queue.candidates
+        finding = snapshot.queue.findings.get(task)
+        if finding and finding.kind == "disagree":
+            raise WaggleError(
+                "ambiguous",
+                f"task {shorten_id(task)} needs your choice: {sanitize_line(finding.line, 400)}",
+                "Nothing was approved. Run "
+                + " or ".join(f"`waggle approve {shorten_id(item)}`" for item in finding.candidates)
+                + ".",
+            )
         current = queued.get(snapshot.tasks[task].candidate or "")
         if current is not None and current.awaits_review:
             return current.id

@@ -4,7 +4,7 @@ Both branches are a pure function of the target and the log, so every device bui
 whatever order the entries arrived in. A task is represented by the candidate that has landed, else
 the approved one, else the one that a race chose, else the earliest accepted one. Candidates are
 merged oldest first, but never before their dependencies. One that conflicts gives way to the next
-candidate of its task.
+candidate of its task, unless scheduling/rivals.py has set that one aside.
 
 `waggle/review` continues `waggle/next` with the candidates in review, their dependents, and
 whatever merges only on top of them. An approved candidate keeps its place after everything that was

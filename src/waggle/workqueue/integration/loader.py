@@ -39,6 +39,7 @@ from waggle.workqueue.integration.forge_state import (
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_GATE,
+    NEWER_RANKING,
     WORKER_NAME_PREFIX,
     Attempt,
     AttemptOutcome,
@@ -193,22 +194,22 @@ def _load_candidates(
         branch.read_race_winners(db, trusted),
         branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
     )
-    decided = {row.task for row in landable if row.id in chosen}
+    # A choice decides only the races before it, and not one that retries or rebases the task.
+    decided_at = dict(sorted((row.task, chosen[row.id]) for row in landable if row.id in chosen))
     decisions = _OperatorDecisions(db, {row.task for row in landable})
     verdicts = read_verdicts(db, [row.id for row in landable], trusted)
     enrolled = filter_enrolled(db, {get_writer_replica(row.author) for row in landable})
     loaded = {}
     for row in landable:
         approved_at, rejected_at = decisions.get_decision_times(row)
-        review = "" if row.review == NEWER_GATE else row.review
+        review = "" if row.review in {NEWER_GATE, NEWER_RANKING} else row.review
         is_from_invited = get_writer_replica(row.author) in enrolled
         # A race's winner was chosen by a person, unless an invited worker says that it is one.
         if row.task in review_tasks and (row.worked or is_from_invited):
             review = review or _TASK_REVIEW_REASON
         verdict = verdicts.get(row.id)
-        is_accepted = (
-            row.id in chosen or row.worked == 2 or (row.worked == 3 and row.task in decided)
-        )
+        is_decided = row.id in chosen or (row.worked == 3 and row.at < decided_at.get(row.task, 0))
+        has_failed = verdict is not None and verdict.kind == "failed"  # a hook can still reject it
         loaded[intern(row.id)] = QueuedCandidate(
             id=intern(row.id),
             task=intern(row.task),
@@ -218,8 +219,8 @@ def _load_candidates(
             author=intern(row.author),
             person=intern(row.person or ""),
             is_from_invited=is_from_invited,
-            # A commit hook can still reject it at landing.
-            accepted=is_accepted and not (verdict and verdict.kind == "failed"),
+            accepted=(is_decided or row.worked == 2) and not has_failed,
+            awaits_choice=row.worked == 3 and not (is_decided or has_failed),
             chosen=row.id in chosen,
             review=review or "",
             approved_at=approved_at,

@@ -11,6 +11,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.ranking.findings import Finding
 from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
@@ -24,6 +25,9 @@ GATE_VERSION = 3
 """The version of the rules for accepting a tree. Test results of other versions are ignored."""
 NEWER_GATE = "it needs a newer version of waggle"
 """The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
+NEWER_RANKING = "it needs a newer version of waggle to compare it with the other candidates"
+"""Like `NEWER_GATE`, for the candidates of a race, which older versions land despite a dispute."""
+UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
 WORKER_NAME_PREFIX = "worker-"
 """The prefix of every worker's name."""
 
@@ -75,6 +79,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """Whether a worker's tests passed, or it was chosen in a race."""
     chosen: bool = False
     """Whether it won its race."""
+    awaits_choice: bool = False
+    """Whether it passed in a race that has not chosen a winner, and so is not accepted yet."""
     review: str = ""
     """Why a person must approve it first, or "" if no approval is needed."""
     approved_at: int = 0
@@ -205,7 +211,7 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
 
     task: str
     agent: str
-    """Its client's name or command line."""
+    """Its client's name or command line; "" if the task's candidates only have to be compared."""
     base: str
     based_on: tuple[str, ...] = ()
     """The candidates of the task's dependencies that the base contains."""
@@ -297,6 +303,10 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """Trees of the branch that fail because they run too few tests, with a description."""
     revisions: Mapping[str, Revision] = {}
     """The outstanding feedback on each candidate that has any."""
+    uncompared: Mapping[str, tuple[str, ...]] = {}
+    """The passing candidates of each task that waits for their comparison."""
+    findings: Mapping[str, Finding] = {}
+    """The findings that need a person, by task."""
     paused: str | None = None
     """The reason that the operator paused all work, or None if it is not paused."""
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import sqlite3
+from collections.abc import Collection
 
 import msgspec
 
@@ -73,6 +74,13 @@ def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Ou
     return _rank_candidates(space, task, rule, with_track_records=True)
 
 
+def rank_among(
+    space: LocalSpace, task: str, among: Collection[str], *, with_track_records: bool = True
+) -> Outcome:
+    """Rank only the candidates `among`, whichever of them is on the integration branch."""
+    return _rank_candidates(space, task, None, with_track_records=with_track_records, among=among)
+
+
 def find_leader(
     space: LocalSpace, task: str
 ) -> tuple[BallotCandidate | None, list[BallotCandidate]]:
@@ -87,7 +95,12 @@ def find_leader(
 
 
 def _rank_candidates(
-    space: LocalSpace, task: str, rule: str | None, *, with_track_records: bool
+    space: LocalSpace,
+    task: str,
+    rule: str | None,
+    *,
+    with_track_records: bool,
+    among: Collection[str] | None = None,
 ) -> Outcome:
     db = space.refresh_view()
     stored_task = find_task(db, task)
@@ -110,7 +123,10 @@ def _rank_candidates(
     task_ballot = _read_ballot(
         space, db, stored_task.id, stored_task.body.base, with_track_records=with_track_records
     )
-    prefers_branch = not rule and len(task_ballot.candidates) > 1
+    if among is not None:
+        kept = tuple(item for item in task_ballot.candidates if item.id in among)
+        task_ballot = msgspec.structs.replace(task_ballot, candidates=kept)
+    prefers_branch = not rule and among is None and len(task_ballot.candidates) > 1
     ranked = outcome.rank_candidates(
         task_ballot,
         stages,

@@ -18,7 +18,13 @@ from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
-from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.integration.model import (
+    UNCOMPARED_REASON,
+    Attempt,
+    QueuedCandidate,
+    QueuedTask,
+    QueueState,
+)
 
 ATTEMPTS_MAX = 3
 """A task fails after this many failed attempts. Editing the task resets the count."""
@@ -133,7 +139,10 @@ def _compute_review_task_states(
         if queued.awaits_review:
             in_review.append(task)
             states[task] = ScheduledTask(
-                task=task, state="review", candidate=candidate, reason=queued.review
+                task=task,
+                state="waiting" if task in queue_state.uncompared else "review",
+                candidate=candidate,
+                reason=queued.review,
             )
             continue
         needed = (
@@ -254,6 +263,8 @@ def _compute_unblocked_task_state(
     holder = queue_state.holders.get(task.id)
     if holder is not None and holder.blocks_workers(task, now_ms):
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
+    if task.id in queue_state.uncompared:
+        return ScheduledTask(task=task.id, state="waiting", reason=UNCOMPARED_REASON)
     if question := _find_open_question(task, attempts):
         return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
     excluded = sorted(
@@ -278,6 +289,8 @@ def _compute_unblocked_task_state(
     if failures >= ATTEMPTS_MAX and to_rebase is None:
         summary = format_count(len(failed) + conflicts, "attempt")
         summary += f", last: {reason}" if reason else ""
+        if finding := queue_state.findings.get(task.id):
+            summary = f"{finding.line}; {summary}"
         return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
     return ScheduledTask(
         task=task.id,

@@ -20,6 +20,7 @@ from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import BranchPrefix, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.worktree import commits
 
@@ -113,6 +114,7 @@ def take_snapshot(
         queue_state = mark_blamed_candidates(
             queue_state, refs.find_latest_non_queue_commit(repository, target_branch.commit)
         )
+    queue_state = hold_disputed_candidates(space, queue_state, on_target)
     snapshot = _build_snapshot(space, merge_cache, queue_state, target_branch, on_target)
     from_forge = {task.id for task in queue_state.tasks.values() if task.is_from_forge}
     if any(queue_state.candidates[item].task in from_forge for item in snapshot.branch.candidates):

@@ -39,7 +39,7 @@ from waggle.testrunner.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output
-from waggle.workqueue.integration.model import NEWER_GATE, AttemptPlan
+from waggle.workqueue.integration.model import NEWER_GATE, NEWER_RANKING, AttemptPlan
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.worktree import commits
@@ -253,6 +253,8 @@ class Delivery:
             return reason
         if self._is_from_forge and (reason := explain_ci_change(file.path for file in changed)):
             return reason
+        if self.plan.is_race:
+            return NEWER_RANKING
         change, environments = gate_result.evidence.change, self.context.tests.runner.environments
         is_beyond_old_gate = (
             self.plan.held_for

@@ -86,9 +86,11 @@ class RunningAttempts:
             self._context.unreserve(task)
 
     def start(self, attempts: AttemptContext, plans: Sequence[AttemptPlan], claim: str) -> None:
-        """Run `plans`, which are one attempt or a race, and then release `claim`."""
+        """Run `plans`, which are one attempt, a race or a comparison, and then release `claim`."""
         progress = AttemptProgress(
-            working=len(plans), test_slots=self._test_slots, wakeup=self._wakeup
+            working=sum(bool(plan.agent) for plan in plans),
+            test_slots=self._test_slots,
+            wakeup=self._wakeup,
         )
         job = asyncio.create_task(self._run(attempts, plans, claim, progress))
         job.add_done_callback(lambda _job: self._remove(claim))
@@ -129,8 +131,10 @@ class RunningAttempts:
             with run_in_background(attempts.keep_claim_alive(claim)):
                 if len(plans) > 1:
                     await attempts.run_race(plans, progress)
-                else:
+                elif plans[0].agent:
                     await attempts.run_attempt(plans[0], progress)
+                else:
+                    await attempts.choose_candidate(task)
             self._errors.pop(task, None)
         except Exception as cause:  # noqa: BLE001 - reported, and raised if it repeats
             await self._record_error(task, to_waggle_error(cause))
@@ -164,6 +168,8 @@ def explain_obsolete_attempt(
     scheduled = snapshot.tasks[plan.task]
     if scheduled.state == "dropped":
         return "the task was dropped or removed"
+    if not plan.agent:
+        return ""
     if plan.revises:
         revised = snapshot.queue.candidates.get(plan.revises)
         is_closed = revised is None or revised.rejected or revised.id in snapshot.branch.landed

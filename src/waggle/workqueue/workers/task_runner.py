@@ -6,17 +6,20 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import Protocol
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.events import Event
+from waggle.agents.events import Event, EventName
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.reviews.comparison import compare_candidates
+from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs import prompts, uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions
@@ -26,9 +29,6 @@ from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, Deliver
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
-from waggle.ranking import ballot, outcome
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.verdicts import format_verdict
 from waggle.sandbox.process import remove_pid_file
 from waggle.space import Draft, LocalSpace
@@ -42,9 +42,11 @@ from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import list_dir_if_present
-from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
+from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
@@ -58,6 +60,8 @@ REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
 JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
 """The pauses after which finished work is judged again if judging it raised an error."""
+_COMPARISON_SLOT = 0
+"""Stands for a comparison among the runs that are being judged, whose slots start at 1."""
 _DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
@@ -285,26 +289,73 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
     async def run_race(self, plans: Sequence[AttemptPlan], progress: AttemptProgress) -> None:
         """Run several agents on a task, and choose the best candidate once all have ended."""
-        attempts = (self.run_attempt(plan, progress) for plan in plans)
+        task, attempts = plans[0].task, (self.run_attempt(plan, progress) for plan in plans)
         outcomes = await asyncio.gather(*attempts, return_exceptions=True)
-        db = self.space.refresh_view()
-        task = find_task(db, plans[0].task)
-        trusted = get_trusted_replicas(db, self.space.replica)
-        task_ballot = ballot.read_ballot(db, task.id, trusted, self.space.replica)
-        eligible = tuple(
-            candidate for candidate in task_ballot.candidates if _may_be_chosen(candidate)
-        )
-        rule = outcome.parse_rule_expression(task.body.rule or DEFAULT_RULE)
-        for ranked in outcome.rank_candidates(
-            replace(task_ballot, candidates=eligible), rule
-        ).places[:1]:
-            self.space.append(Draft(body=ResultChosen(candidate=ranked.candidate.id)), self.by)
+        outcomes += await asyncio.gather(self.choose_candidate(task), return_exceptions=True)
         errors = [error for error in outcomes if isinstance(error, BaseException)]
         errors.sort(key=lambda error: not isinstance(error, NotJudgedError))
         for error in errors[1:]:  # only one can be raised
-            self.listen(Event(event="warning", task=task.id, message=str(error) or repr(error)))
+            self.listen(Event(event="warning", task=task, message=str(error) or repr(error)))
         if errors:
             raise errors[0]
+
+    async def choose_candidate(self, task: str) -> None:
+        """Compare the passing candidates of `task`, and record which one represents it.
+
+        The choice is written last, so that any worker can repeat this if it is interrupted.
+        """
+        queue_state = load_queue_state(self.space, self.delivery.tests.branch_commands)
+        rivals = group_rivals_by_task(queue_state).get(task, [])
+        passing = list_passing_ids(rivals)
+        authors = [item.command for item in queue_state.attempts if item.candidate in passing]
+        if len(passing) > 1:
+            await self._compare_candidates(task, passing, authors)
+        ranked = leaderboard.rank_among(self.space, task, {item.id for item in rivals})
+        order = (place.candidate.id for place in ranked.places)
+        choices = [queue_state.candidates[item] for item in order if item in passing]
+        if not any(item.awaits_choice for item in choices):
+            # Other work may be based on the current candidate, so a tie does not replace it.
+            choices = choices[:1] if ranked.finding.kind == "better" else []
+        if winner := next((item for item in choices if not item.chosen), None):
+            self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
+        if ranked.finding.line:
+            self.listen(Event(event="tested", task=task, message=ranked.finding.line))
+
+    async def _compare_candidates(
+        self, task_id: str, passing: Collection[str], authors: Sequence[str]
+    ) -> None:
+        """Run the comparison step on `passing`. Raise NotJudgedError if it cannot be run."""
+
+        def report(event: EventName, message: str) -> None:
+            self.listen(Event(event=event, task=task_id, message=message))
+
+        task, delivery = find_task(self.space.refresh_view(), task_id), self.delivery
+        delivery.publishing.add((task_id, _COMPARISON_SLOT))
+        try:
+            runner = (await delivery.tests.with_extra_commands(task.body.tests)).runner
+            spec = delivery.reviews.select([*map(command_lines.expand_home, authors)])
+            reviewer = (
+                None
+                if spec is None
+                else PairReviewer(
+                    spec=spec,
+                    by=self.by,
+                    environments=runner.environments,
+                    directory=runner.directory,
+                    warn=partial(report, "warning"),
+                )
+            )
+            await compare_candidates(
+                runner, task, partial(report, "testing"), reviewer, among=passing
+            )
+        except WaggleError as error:
+            raise NotJudgedError(
+                error.code,
+                f"the candidates are kept, but could not be compared: {error.message}",
+                f"{error.next_step} The next `waggle work` compares them again.",
+            ) from error
+        finally:
+            delivery.publishing.discard((task_id, _COMPARISON_SLOT))
 
     def _find_resumable_run(
         self, task: Task, plan: AttemptPlan, resumed: Collection[str]
@@ -373,13 +424,6 @@ def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
         return None
     keys = tuple(feedback.feedback_key for feedback in plan.feedback)
     return ForgeRevision(task=plan.task, slot=slot, candidate=plan.revises, feedback=keys)
-
-
-def _may_be_chosen(candidate: BallotCandidate) -> bool:
-    verdict = candidate.verdict
-    if verdict is None or candidate.rejected is not None:
-        return False
-    return verdict.is_accepted or verdict.awaits_review
 
 
 def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:

@@ -20,7 +20,7 @@ from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import format_local_time, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration.model import Attempt, QueuedTask
+from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start, log_waiting_tasks
@@ -75,6 +75,8 @@ class Worker:
         self._checkpoints = CheckpointPusher(context)
         self._taken: set[str] = set()
         """The tasks that it has started and not lost to another worker."""
+        self._compared: set[tuple[str, ...]] = set()
+        """The groups of candidates whose comparison it has started."""
         self._spread = 1
         """The next task is chosen at random among this many, to avoid the workers it lost to."""
         self._policy_commit = onto
@@ -332,9 +334,23 @@ class Worker:
         scheduled = snapshot.tasks[task]
         if scheduled.state == "running":
             return snapshot.queue.holders[task].is_worker and self.options.max_tasks is None
-        return scheduled.state == "ready" and self._conditions.may_take_task(
-            snapshot.queue.tasks[task]
-        )
+        has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
+        return has_work and self._conditions.may_take_task(snapshot.queue.tasks[task])
+
+    def _needs_comparison(self, snapshot: Snapshot, task: str) -> bool:
+        candidates = snapshot.queue.uncompared.get(task)
+        return candidates is not None and candidates not in self._compared
+
+    def _start_comparisons(self, snapshot: Snapshot) -> None:
+        """Compare the candidates of a race that was cut short, or of several workers."""
+        for task, candidates in snapshot.queue.uncompared.items():
+            holder = snapshot.queue.holders.get(task)
+            is_taken = (holder and holder.is_worker) or task in self.running.list_tasks()
+            is_due = not is_taken and self._is_task_pending(snapshot, task)
+            if is_due and len(self.running) <= self.options.jobs:
+                self._compared.add(candidates)
+                plan = AttemptPlan(task=task, agent="", base=snapshot.target.commit)
+                self.running.start(self.attempts, [plan], self.attempts.claim_task(task))
 
     # --- agents ----------------------------------------------------------------------------
 
@@ -365,6 +381,8 @@ class Worker:
         reason = blocked or self._conditions.explain_usage_limit(snapshot.queue)
         if not blocked and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
             reason = self._explain_closing(snapshot) or reason
+            if not self._explain_closing(snapshot):
+                self._start_comparisons(snapshot)
             postpone_sleep()  # work continues after a usage limit or another worker's task
         blocker = reason or ("" if self._has_free_slot(snapshot) else "all job slots are in use")
         log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self._conditions.may_take_task)

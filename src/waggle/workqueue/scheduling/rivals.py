@@ -1,0 +1,98 @@
+"""What it means for the merge queue that a task has several candidates.
+
+None of them lands before they are compared, or while their finding needs a person. Once that is
+settled, one that fails another's tests does not stand in for the winner. All of this is derived
+from the log, so a decision takes effect without a worker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from itertools import combinations
+
+from msgspec.structs import replace
+
+from waggle.ranking.outcome import Outcome
+from waggle.space import LocalSpace
+from waggle.workqueue.integration.model import UNCOMPARED_REASON, QueuedCandidate, QueueState
+from waggle.workqueue.scheduling import leaderboard
+
+_DISPUTED_REASON = "the task's candidates disagree"
+
+
+def group_rivals_by_task(queue_state: QueueState) -> dict[str, list[QueuedCandidate]]:
+    """Return the candidates of each task's attempts that are neither rejected nor replaced.
+
+    A revision by `waggle remark` is no rival: it replaces its original only if it is approved.
+    """
+    candidates = queue_state.candidates
+    produced = {attempt.candidate for attempt in queue_state.attempts}
+    rebased = {attempt.rebases for attempt in queue_state.attempts if attempt.outcome == "done"}
+    produced -= rebased
+    rivals: dict[str, list[QueuedCandidate]] = {}
+    for item in candidates.values():
+        if item.approved or (item.id in produced and not (item.rejected or item.is_superseded)):
+            rivals.setdefault(item.task, []).append(item)
+    return rivals
+
+
+def list_passing_ids(rivals: Sequence[QueuedCandidate]) -> tuple[str, ...]:
+    """Return the ids of those `rivals` that are accepted, or will be once their race is decided."""
+    return tuple(item.id for item in rivals if item.accepted or item.awaits_choice)
+
+
+def hold_disputed_candidates(
+    space: LocalSpace, queue_state: QueueState, on_target: Collection[str]
+) -> QueueState:
+    """Return `queue_state` with the findings of the tasks that have no candidate `on_target`."""
+    landed, candidates = frozenset(on_target), dict(queue_state.candidates)
+    findings, uncompared, held = {}, {}, {}
+    for task, rivals in group_rivals_by_task(queue_state).items():
+        queued, ids = queue_state.tasks.get(task), {item.id for item in rivals}
+        if len(ids) < 2 or queued is None or queued.dropped or not landed.isdisjoint(ids):
+            continue
+        ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
+        passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
+        is_race_open = sum(item.awaits_choice for item in rivals) > 1
+        if not is_decided and (is_race_open or _has_uncompared_pair(space, ranked, passing)):
+            uncompared[task], held[task] = passing, UNCOMPARED_REASON
+        elif not is_decided and ranked.finding.needs_person:
+            findings[task], held[task] = ranked.finding, ranked.finding.line
+        else:
+            candidates |= _set_losers_aside(queue_state, ranked, passing)
+    candidates |= {
+        item.id: replace(item, review=held[item.task])
+        for item in candidates.values()
+        if item.task in held and item.id not in landed
+    }
+    return replace(queue_state, candidates=candidates, findings=findings, uncompared=uncompared)
+
+
+def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection[str]) -> bool:
+    comparable = [
+        item
+        for item in (place.candidate for place in ranked.places)
+        if item.id in passing and item.verdict
+    ]
+    return any(
+        first.result != second.result
+        and all(side.rival != second.id for side in first.comparisons)
+        and all(space.objects.is_object_readable(item.commit or "") for item in (first, second))
+        for first, second in combinations(comparable, 2)
+    )
+
+
+def _set_losers_aside(
+    queue_state: QueueState, ranked: Outcome, passing: Collection[str]
+) -> dict[str, QueuedCandidate]:
+    """Return the candidates that fail a rival's tests, as the queue treats them."""
+    changed = {}
+    for place in ranked.places:
+        queued = queue_state.candidates[place.candidate.id]
+        if not any(side.failed and side.rival in passing for side in place.candidate.comparisons):
+            continue
+        if queued.approved:  # like any reviewed candidate, it must not evict accepted work
+            changed[queued.id] = replace(queued, review=queued.review or _DISPUTED_REASON)
+        elif place.rank > 1:
+            changed[queued.id] = replace(queued, accepted=False)
+    return changed
