@@ -226,14 +226,16 @@ def _land_winner(
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.commands.landing.land import land_race_candidate
 
-    reason = None
-    if result.winner is None or not result.passed:
+    reason, finding = None, leaderboard.rank_candidates(context.space, task.id).finding
+    if finding.needs_person:
+        reason = finding.line
+    elif result.winner is None or not result.passed:
         reason = "no candidate passed all tests"
     elif (
         verdict := lookup.load_candidate(context, result.winner.id).verdict
     ) and not verdict.is_accepted:
         reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
-    elif result.equals:
+    elif result.equals and not finding.failures:
         reason = f"{result.equals} different candidates pass all tests"
     elif changed := allow_list.describe_settings_change(
         context, task.body.base or "", result.winner.commit or ""

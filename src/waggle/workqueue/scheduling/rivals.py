@@ -8,12 +8,12 @@ from the log, so a decision takes effect without a worker.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from itertools import combinations
 
 from msgspec.structs import replace
 
 from waggle.ranking.outcome import Outcome
 from waggle.space import LocalSpace
+from waggle.testrunner.contenders import list_uncompared_pairs
 from waggle.workqueue.integration.model import UNCOMPARED_REASON, QueuedCandidate, QueueState
 from waggle.workqueue.scheduling import leaderboard
 
@@ -69,17 +69,10 @@ def hold_disputed_candidates(
 
 
 def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection[str]) -> bool:
-    comparable = [
-        item
-        for item in (place.candidate for place in ranked.places)
-        if item.id in passing and item.verdict
-    ]
-    return any(
-        first.result != second.result
-        and all(side.rival != second.id for side in first.comparisons)
-        and all(space.objects.is_object_readable(item.commit or "") for item in (first, second))
-        for first, second in combinations(comparable, 2)
-    )
+    """Return whether two of `passing` that are not identical have yet to be compared."""
+    digests = {place.candidate.id: place.candidate.result for place in ranked.places}
+    pairs = list_uncompared_pairs(space, ranked.task, passing)
+    return any(digests[first.id] != digests[second.id] for first, second in pairs)
 
 
 def _set_losers_aside(

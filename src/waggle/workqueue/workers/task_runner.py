@@ -343,6 +343,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                     environments=runner.environments,
                     directory=runner.directory,
                     warn=partial(report, "warning"),
+                    rank=partial(leaderboard.rank_among, self.space, task_id, passing),
                 )
             )
             await compare_candidates(
