@@ -235,7 +235,7 @@ def _land_winner(
         verdict := lookup.load_candidate(context, result.winner.id).verdict
     ) and not verdict.is_accepted:
         reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
-    elif result.equals and not finding.failures:
+    elif result.equals and finding.kind not in {"better", "disagree"}:
         reason = f"{result.equals} different candidates pass all tests"
     elif changed := allow_list.describe_settings_change(
         context, task.body.base or "", result.winner.commit or ""

@@ -11,7 +11,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.ranking.findings import Finding
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
@@ -305,7 +305,7 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The outstanding feedback on each candidate that has any."""
     uncompared: Mapping[str, tuple[str, ...]] = {}
     """The passing candidates of each task that waits for their comparison."""
-    findings: Mapping[str, Finding] = {}
+    findings: Mapping[str, RankingFinding] = {}
     """The findings that need a person, by task."""
     paused: str | None = None
     """The reason that the operator paused all work, or None if it is not paused."""

@@ -318,7 +318,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             choices = choices[:1] if ranked.finding.kind == "better" else []
         if winner := next((item for item in choices if not item.chosen), None):
             self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
-        if ranked.finding.line:
+        if len(rivals) > 1:
             self.listen(Event(event="tested", task=task, message=ranked.finding.line))
 
     async def _compare_candidates(
