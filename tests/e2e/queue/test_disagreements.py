@@ -63,7 +63,7 @@ def work(project: QueueProject, *names: str, cwd: Path | None = None) -> Command
 def get_candidate(project: QueueProject, name: str) -> str:
     task = project.entries("candidate.publish")[0]["task"]
     candidates = project.json("show", task)["candidates"]
-    return next(item["id"] for item in candidates if item["agent"].startswith(name))
+    return next(item["id"] for item in candidates if item["author"].startswith(name))
 
 
 def has_solution(project: QueueProject, commit: str, name: str) -> bool:

@@ -47,9 +47,11 @@ from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
 from waggle.testrunner import baselines
 from waggle.testrunner.baselines import has_baseline
+from waggle.testrunner.contenders import list_uncompared_pairs
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.untested import describe_untested_parts
+from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.target import WorkSettings
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.settings.test_config import TestOptions
@@ -235,6 +237,9 @@ def _land_winner(
         verdict := lookup.load_candidate(context, result.winner.id).verdict
     ) and not verdict.is_accepted:
         reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
+    elif list_uncompared_pairs(context.space, task.id):
+        resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
+        reason = f"the candidates were not compared; `{resume}` tries again"
     elif result.equals and finding.kind not in {"better", "disagree"}:
         reason = f"{result.equals} different candidates pass all tests"
     elif changed := allow_list.describe_settings_change(
