@@ -861,6 +861,7 @@ class MethodGroup:
         jobs: int | None = ...,
         race: int = ...,
         no_join: bool = ...,
+        cheapest_first: bool = ...,
         reviewer: str | None = ...,
         no_reviewer: bool = ...,
         budget: float | None = ...,

@@ -67,6 +67,8 @@ class WorkerMonitor:
                 self._asking_tasks.remove(task)
                 message = f"{title}: the agent asks: {item.reason}"
                 self._send("question", message, task=task, title=title, text=item.reason)
+            elif task in snapshot.queue.uncompared:
+                continue  # the comparison may leave nothing to review
             elif item.state == "review" and item.candidate in self._candidates:
                 self._candidates.remove(item.candidate)
                 message = f"{title}: needs review: {item.reason}"

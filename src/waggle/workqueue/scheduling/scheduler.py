@@ -139,10 +139,7 @@ def _compute_review_task_states(
         if queued.awaits_review:
             in_review.append(task)
             states[task] = ScheduledTask(
-                task=task,
-                state="waiting" if task in queue_state.uncompared else "review",
-                candidate=candidate,
-                reason=queued.review,
+                task=task, state="review", candidate=candidate, reason=queued.review
             )
             continue
         needed = (
