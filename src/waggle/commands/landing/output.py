@@ -192,7 +192,8 @@ def _build_task_status_model(
         verdict=candidate.verdict if candidate else None,
         waits_for=scheduled.waits_for,
         forge=links.get(task),
-        finding=leaderboard.load_finding(space, task, scheduled.candidate)
+        finding=queue.findings.get(task)
+        or leaderboard.load_finding(space, task, scheduled.candidate)
         if candidate or scheduled.state == "failed"
         else RankingFinding(),
     )
@@ -317,7 +318,8 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         behind = format_truncated_list(
             [names.get(other, shorten_id(other)) for other in task.waits_for], 5
         )
-        yield f"{_format_candidate(task)}  held behind {behind}"
+        reason = f"held behind {behind}" if behind else f"held: {sanitize_line(task.why)}"
+        yield f"{_format_candidate(task)}  {reason}"
         yield from _format_accepted_verdict(task.verdict)
     # One command for all would take a side in each disagreement.
     candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]

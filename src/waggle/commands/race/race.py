@@ -236,7 +236,7 @@ def _land_winner(
     elif (
         verdict := lookup.load_candidate(context, result.winner.id).verdict
     ) and not verdict.is_accepted:
-        reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
+        reason = f"{format_verdict(verdict)}; {_format_review_hint(result.winner.id)}"
     elif list_uncompared_pairs(context.space, task.id):
         resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
         reason = f"the candidates were not compared; `{resume}` tries again"
@@ -245,7 +245,7 @@ def _land_winner(
     elif changed := allow_list.describe_settings_change(
         context, task.body.base or "", result.winner.commit or ""
     ):
-        reason = f"it changes {changed}; review it, then run `waggle apply`"
+        reason = f"it changes {changed}; {_format_review_hint(result.winner.id)}"
     else:
         work_settings = msgspec.structs.replace(
             collect_test_options(context, options, WorkSettings),
@@ -262,6 +262,10 @@ def _land_winner(
         except WaggleError as error:
             reason = f"{error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)
+
+
+def _format_review_hint(candidate: str) -> str:
+    return f"review it, then run `waggle apply {shorten_id(candidate)}`"
 
 
 def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:

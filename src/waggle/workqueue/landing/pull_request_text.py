@@ -46,8 +46,8 @@ def load_findings_by_risk(
 ) -> list[tuple[QueuedCandidate, RankingFinding]]:
     """Return `candidates` with the findings of their tasks, the riskiest first."""
     pairs = [
-        (candidate, leaderboard.load_finding(space, candidate.task, candidate.id))
-        for candidate in map(queue.candidates.__getitem__, candidates)
+        (item, queue.findings.get(item.task) or leaderboard.load_finding(space, item.task, item.id))
+        for item in map(queue.candidates.__getitem__, candidates)
     ]
     return sorted(pairs, key=lambda pair: pair[1].sort_key)
 
