@@ -18,7 +18,6 @@ import os
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -28,7 +27,7 @@ from random import Random
 import msgspec
 from msgspec import Struct
 
-from bench.pages import ROOT, get_page, write_results
+from bench.pages import get_page, write_results
 from waggle.git.locate import find_repository
 from waggle.ranking.tiebreak import find_best_question
 from waggle.sandbox import backend
@@ -296,50 +295,12 @@ def format_rows(tasks: Sequence[MeasuredTask], draws: int, seed: int) -> Iterato
         yield f"| {k} | {' | '.join(cells)} |"
 
 
-def run_demo(scratch: Path) -> Iterator[str]:
-    """Run the demo, and yield a table of the candidates that tie on the visible tests."""
-    command = [sys.executable, "-m", "waggle", "demo", "--folder", str(scratch), "--json"]
-    out = subprocess.run(command, check=True, capture_output=True, text=True).stdout
-    race = json.loads(out.splitlines()[-1])["race"]
-    asked = race["questions"][0]
-    gives = {program: item["value"] for item in asked["answers"] for program in item["agents"]}
-    yield f"| {len(gives)} pass the visible tests | `{asked['call']}` | hidden tests | leads |"
-    yield "|---" * 4 + "|"
-    hidden = ROOT / "examples" / "bugs_hidden"
-    arguments = [
-        "-q",
-        "-p",
-        "no:cacheprovider",
-        "-c",
-        os.devnull,
-        "--rootdir",
-        str(hidden),
-        str(hidden),
-    ]
-    for place in race["choice"]["places"]:
-        item = place["candidate"]
-        if item["author"] not in gives:
-            continue
-        tree = scratch / item["author"]
-        git = ["git", "-C", str(scratch / "ferry"), "worktree", "add", "--detach", "-q"]
-        subprocess.run([*git, str(tree), item["commit"]], check=True)
-        test = [sys.executable, "-m", "pytest", *arguments]
-        passes = subprocess.run(test, cwd=tree, capture_output=True, check=False).returncode == 0
-        leads = "yes" if item["id"] == race["winner"]["id"] else "no"
-        name, value = item["author"], gives[item["author"]]
-        yield f"| {name} | `{value}` | {'pass' if passes else 'fail'} | {leads} |"
-
-
 _RESULTS_TEMPLATE = """\
 The programs come from {setups} model configurations and cover the {all} tasks of HumanEval, of
 which {count} qualify. Candidates are drawn {draws} times. Each cell is the share of correct picks,
 in percent, with a 95 % interval.
 
 {table}
-
-In `waggle demo`, a script that knows the bugs answers the questions. This is its first one:
-
-{demo}
 """
 
 
@@ -360,15 +321,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
         if options.keep is not None:
             options.keep.write_bytes(msgspec.json.encode(results))
     table = "\n".join(format_rows(results, options.draws, options.seed))
-    with tempfile.TemporaryDirectory(prefix="waggle-demo-") as scratch:
-        demo = "\n".join(run_demo(Path(scratch)))
     text = _RESULTS_TEMPLATE.format(
         setups=setups,
         all=len(tasks),
         count=len(results),
         draws=options.draws,
         table=table,
-        demo=demo,
     )
     write_results(options.out, text)
     print(table)
