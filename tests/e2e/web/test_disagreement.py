@@ -62,7 +62,7 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
     web_project.json("task", "add", "halve")
     summary = web_project.waggle("work", "--race", "2", *write_agents(web_project), *TEST).out
     (task,) = web_project.json("status")["work"]["for_you"]
-    for text in (summary, web_project.waggle("status").out):
+    for text in (summary.partition("agent runs")[2], web_project.waggle("status").out):
         assert text.count(task["finding"]["line"]) == 1
         assert re.findall(r"(\S+) `waggle approve", text) == ["right:", "right:"]
 

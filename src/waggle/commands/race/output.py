@@ -233,8 +233,6 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
     if paused:
         paused_names = ", ".join(paused)
         yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
-    if result.finding.kind == "outdated_test":
-        yield from format_choices(result.finding, queued=False)
     if result.winner is None and not result.rivals:
         yield f"next: `waggle show {task}` shows what the agents reported"
         return
