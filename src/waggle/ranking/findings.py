@@ -140,7 +140,7 @@ def _find_disagreement(
     disputes += [
         side.pair
         for item in passing.values()
-        if item is not first and not ((own := get_side(first, item.id)) and own.ran)
+        if item is not first and not ((seen := get_side(first, item.id)) and seen.ran)
         for side in list_failed_sides(item, passing)
         if side.pair.first_failed and side.pair.second_failed
     ]

@@ -282,7 +282,7 @@ def _score_by_weighted_votes(
     count_authors: bool,
 ) -> Scores:
     keys: dict[str, SortKey] = {}
-    competing_groups = frozenset(candidate.group.key for candidate in contenders)
+    competing_groups = {candidate.group.key: candidate.group for candidate in contenders}
     support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
     for group in _group_identical_candidates(contenders):
         pro, con = collect_groups_for_and_against(

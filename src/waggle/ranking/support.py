@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
@@ -32,7 +32,10 @@ GroupSupport = dict[str, tuple[VoterGroup, int, int]]
 
 
 def collect_groups_for_and_against(
-    group: Sequence[BallotCandidate], competing_groups: frozenset[str], *, count_authors: bool
+    group: Sequence[BallotCandidate],
+    competing_groups: Mapping[str, VoterGroup],
+    *,
+    count_authors: bool,
 ) -> tuple[GroupSupport, GroupSupport]:
     """Return the voter groups for and against a set of identical candidates.
 
@@ -47,12 +50,13 @@ def collect_groups_for_and_against(
         if count_authors
     }
     con: GroupSupport = {}
+    has_verified_rival = not all(item.unverified for item in competing_groups.values())
     for candidate in group:
         for tally in (*candidate.votes, *candidate.opinions):
             voter_group = tally.group
             own = voter_group.key == candidate.group.key
-            # Against another group, votes under unverified names may be the author's own.
-            is_self_support = own and voter_group.unverified and len(competing_groups) > 1
+            # Votes under unverified names may be the author's own, and must not beat a race agent.
+            is_self_support = own and voter_group.unverified and has_verified_rival
             if tally.ups and (count_authors or not is_self_support):
                 own &= count_authors
                 _keep_strongest_group_support(
