@@ -268,6 +268,7 @@ def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
         yield f"next: compare them with `waggle diff {' '.join(map(shorten_id, choices))}`"
         yield from (f"      {line}" for line in format_choices(result.finding, queued=False))
         return
+    yield from format_choices(result.finding, queued=False)  # for an outdated test
     if (
         result.tied
         and result.finding.kind != "agree"
