@@ -19,6 +19,7 @@ BENCHMARKS = {
     "applications": ("applications", "correct and breaking changes in small applications"),
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),
+    "agreement": ("ranking.agreement", "the choice and the review order, on recorded patches"),
     "question": ("ranking.question", "the value of one tie-breaking question"),
     "comparison-cpu": ("ranking.cpu", "the CPU time of comparing the candidates of a race"),
     "projects": ("projects", "races in third-party projects, without configuration"),
