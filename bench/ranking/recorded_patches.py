@@ -12,6 +12,8 @@ from msgspec import Struct
 from waggle.testrunner.file_edits import FileEdit
 from waggle.worktree.diff import split_patch_by_file
 
+_PLAIN_HEADER = re.compile(r"^--- .*\n\+\+\+ (?:b/)?([^\t\n]+)", re.MULTILINE)
+
 
 class RecordedAgent(Struct, frozen=True):
     """What one agent submitted."""
@@ -33,7 +35,11 @@ def load_agent(family: str, patches: Path, labels: Path) -> RecordedAgent:
 
 
 def parse_patch(patch: str) -> Iterator[FileEdit]:
-    """Yield the files of a git diff. Their removed and added lines stand in for their contents."""
+    """Yield the files of a diff. Their removed and added lines stand in for their contents."""
+    if patch.strip() and "diff --git " not in patch:
+        patch, count = _PLAIN_HEADER.subn(r"diff --git a/\1 b/\1\n\g<0>", patch)
+        if not count:
+            raise ValueError(f"not a unified diff: {patch[:80]!r}")
     for part in split_patch_by_file(patch.encode(errors="replace")):
         header, _, hunks = part.partition(b"\n@@")
         if path := re.match(rb'diff --git .* "?b/(.*?)"?\r?(?:\n|$)', header):
@@ -42,5 +48,5 @@ def parse_patch(patch: str) -> Iterator[FileEdit]:
                 b"".join(line[1:] + b"\n" for line in lines if line.startswith(sign))
                 for sign in (b"-", b"+")
             )
-            is_new = b"\nnew file mode" in header or b"\n--- /dev/null" in header
+            is_new = b"\nnew file mode" in header or hunks.startswith(b" -0,0 ")
             yield FileEdit(path[1].decode(errors="replace"), before, after, is_new)

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 from bench.ranking import agreement
+from bench.ranking.recorded_patches import parse_patch
 
 
 def format_patch(path: str, line: str) -> str:
@@ -26,3 +27,9 @@ def test_the_lead_is_measured_on_all_tasks_and_a_miss_is_reported(tmp_path: Path
     assert "| 2 | any (3) | +0.00 |" in page
     assert "| same change | 1 | 0 |" in page
     assert "| different files | 2 | 50 |" in page
+
+
+def test_a_diff_without_git_headers_is_read_too() -> None:
+    patch = format_patch("a.py", "x") + format_patch("b.py", "y")
+    plain = "".join(line for line in patch.splitlines(keepends=True) if not line.startswith("diff"))
+    assert list(parse_patch(plain)) == list(parse_patch(patch)) != []
