@@ -21,7 +21,8 @@ from bench.clients.script import Conversation, Reply
 from bench.clients.work_queue import REVIEW_REQUEST
 
 HEADING = "Reviews of two candidates"
-MODES = ("race --judge claude", "race --judge codex", "work --race 2")
+MODES = ("race --judge codex", "work --race 2")
+"""In the queue, the reviewer is the first agent, which is Claude Code."""
 TASK = "Write a function half in half.py that rounds up"
 PAIR_REQUEST = "Compare two changes that other agents made"
 UP, DOWN = "(x + 1) // 2", "x // 2"
