@@ -25,6 +25,7 @@ MODES = ("race --judge codex", "work --race 2")
 """In the queue, the reviewer is the first agent, which is Claude Code."""
 TASK = "Write a function half in half.py that rounds up"
 PAIR_REQUEST = "Compare two changes that other agents made"
+QUESTION_REQUEST = "Which one is correct?"
 UP, DOWN = "(x + 1) // 2", "x // 2"
 TEST = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
 
@@ -40,6 +41,8 @@ class Script(work_queue.Script):
         text = conversation.text
         if not conversation.tools or REVIEW_REQUEST in text:
             return Reply(text="It does.\nAPPROVE")
+        if QUESTION_REQUEST in text:
+            return Reply(text="I cannot tell.")
         if PAIR_REQUEST in text:
             return Reply(
                 text=f"It rounds up.\n\n{1 if self.is_biased or _is_up_first(text) else 2}"
@@ -80,7 +83,7 @@ def run_scenario(
         landed.append(project.run("git", "show", "main:half.py").stdout)
         answers = json.loads(project.waggle("cost", "--json").stdout)["total"]["answers"]
         prompts.append(script.list_texts(PAIR_REQUEST))
-        others = script.list_texts(REVIEW_REQUEST)
+        others = [*script.list_texts(REVIEW_REQUEST), *script.list_texts(QUESTION_REQUEST)]
         costs.append(answers == len(prompts[-1]) + len(others))
     return {
         "the pair is sent once in each order": all(

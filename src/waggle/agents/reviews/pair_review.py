@@ -124,7 +124,7 @@ async def _review_in_both_orders(
         next(side.pair for side in leader.comparisons if side.rival == rival.id),
         reviewer=command_lines.resolve_agent_spec(reviewer.spec).name,
         preferred=chosen if is_consistent else None,
-        reason=reason if is_consistent else "its answer changed with the order of the two changes",
+        reason=reason if is_consistent else "",
     )
 
 
