@@ -80,7 +80,8 @@ def test_disagreement_lands_only_as_a_person_decides(project: QueueProject) -> N
     error = project.expect_error("approve", published[0]["task"])[1]
     assert all(f"waggle approve {item[:8]}" in error["next"] for item in (whole, mirror))
 
-    assert project.waggle("remark", whole, "again").status == 0
+    reviser = project.write_agent("reviser", "open('dial.py', 'a').write('LIMIT = 10')")
+    assert project.waggle("remark", whole, "name the limit", "--agent", reviser).status == 0
     assert project.json("next")["counts"] == {"review": 1}, "a revision decides nothing"
 
     for name, candidate in (("whole", whole), ("mirror", mirror)):

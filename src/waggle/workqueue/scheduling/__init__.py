@@ -2,6 +2,7 @@
 
 scheduler          a worker's decisions, as pure functions
 snapshot           that state together with the branches built from it
+rivals             holds a task's candidates until they are compared and their dispute is settled
 task_states        marks tasks as done or reopens them
 leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast
