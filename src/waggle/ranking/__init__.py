@@ -15,5 +15,6 @@ support        the voter groups for and against a change
 rivals         what comparisons say about one candidate
 rules          pure ranking rules over a ballot
 findings       whether the candidates agree, one is better, or a person must decide
+finding_text   the parts of a finding's presentation that all interfaces share
 outcome        composes the rules and explains the ranking
 """

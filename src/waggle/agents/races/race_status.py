@@ -12,7 +12,6 @@ from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_planned_tasks, list_runs
 from waggle.state.tasks import Task, is_removed, list_tasks_by_id
-from waggle.testrunner.recording import CHECKER
 from waggle.utils.sqlite import hold_lock
 from waggle.utils.text import shorten_id
 
@@ -81,6 +80,8 @@ def list_untested_candidates(
 
     `hidden_count` is the number of checks in addition to the task's own tests.
     """
+    from waggle.testrunner.recording import CHECKER  # imported lazily: `status` needs this module
+
     db, checker = space.refresh_view(), f"{space.replica}/{CHECKER.name}"
 
     def count_checks(candidate: str) -> int:
