@@ -175,6 +175,7 @@ def test_every_rule_orders_as_a_recount_does(world: GeneratedWorld, seed: int, n
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
         for ballot in read_ballots(view):
             recount.voter_groups = {item.id: item.group.key for item in ballot.candidates}
+            recount.families = {item.id: item.family for item in ballot.candidates}
             for expression in [*single, "checks > unflagged > agreement"]:
                 stages = outcome.parse_rule_expression(expression)
                 found = outcome.rank_candidates(ballot, stages)

@@ -20,6 +20,7 @@ from waggle.ranking.comparisons import ComparisonSide
 from waggle.ranking.rulings import RulingInForce
 from waggle.ranking.track_records import (
     EMPTY_TRACK_RECORDS,
+    UNTRUSTED_GROUP,
     TrackRecords,
     VoterGroup,
     compute_track_records,
@@ -105,8 +106,15 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     """The reader's replica, or None to treat every author as local."""
     verdict: Verdict | None = None
     """The latest verdict of a trusted device; None if there is none."""
+    claimed_family: str = ""
+    """The family that its author names, unless invented names could beat a race agent."""
     comparisons: tuple[ComparisonSide, ...] = ()
     """Its side of each comparison with another candidate, by trusted devices."""
+
+    @property
+    def family(self) -> str:
+        """The model family by which agreement is counted."""
+        return self.claimed_family or self.group.key
 
     @property
     def name(self) -> str:
@@ -250,7 +258,12 @@ def _read_candidates(
                 comparisons=tuple(sides.get(item.id, ())),
             )
         )
-    return tuple(entries)
+    if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):
+        return tuple(entries)
+    return tuple(
+        item if item.group.key == UNTRUSTED_GROUP else replace(item, claimed_family=row.family)
+        for item, row in zip(entries, rows, strict=True)
+    )
 
 
 def _read_vote_tallies(

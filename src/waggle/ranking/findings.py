@@ -110,9 +110,7 @@ def _find_outdated_tests(
         if item.verdict and item.rejected is None and not is_untrusted(item):
             for test in item.verdict.broken_tests:
                 breakers.setdefault(test, []).append(item)
-    tests = [
-        test for test, items in breakers.items() if len({item.group.key for item in items}) > 1
-    ]
+    tests = [test for test, items in breakers.items() if len({item.family for item in items}) > 1]
     if not tests:
         return None
     first, agents = ranked[0], breakers[tests[0]]

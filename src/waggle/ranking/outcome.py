@@ -247,7 +247,7 @@ _TIE_BREAK_REASONS = {
     "similarity": "ranks first because its change is closer to those of other agents",
     "agreement": "ranks first because other agents agree with it more",
     "verified": "ranks first because a test proves that its change works",
-    "record": "ranks first because its author has a better track record",
+    "record": "ranks first because of the authors' track records",
     "lot": "was picked at random to break the tie",
 }
 
@@ -436,7 +436,7 @@ _RUNNER_UP_REASONS = {
     "similarity": "is as good, but further from the changes of other agents",
     "agreement": "is as good, but other agents agree with it less",
     "verified": "is as good, but no test proves it",
-    "record": "is as good, but its author has a worse track record",
+    "record": "is as good, but ranks lower on the authors' track records",
     "lot": "is as good, so the tie was broken at random",
     "last": "",
     NEXT_REJECTED: "",

@@ -64,21 +64,21 @@ def sum_similarities(contenders: Iterable[BallotCandidate], passing: Passing) ->
     A family counts once, with its nearest candidate, because its members share their mistakes.
     Untrusted devices do not count, because they could copy the candidate that they want to win.
     """
-    passing = {key: item for key, item in passing.items() if item.group.key != UNTRUSTED_GROUP}
+    passing = {key: item for key, item in passing.items() if item.family != UNTRUSTED_GROUP}
     families_by_digest: dict[str, dict[str, int]] = {}
     for rival in passing.values():
-        families_by_digest.setdefault(rival.result, {})[rival.group.key] = IDENTICAL_PERCENT
+        families_by_digest.setdefault(rival.result, {})[rival.family] = IDENTICAL_PERCENT
     sums = {}
     for candidate in contenders:
         nearest = dict(families_by_digest.get(candidate.result, {}))
         for side in candidate.comparisons:
             if side.rival in passing:
-                family = passing[side.rival].group.key
+                family = passing[side.rival].family
                 nearest[family] = max(nearest.get(family, 0), side.pair.similarity)
-        sums[candidate.id] = sum(nearest.values()) - nearest.get(candidate.group.key, 0)
+        sums[candidate.id] = sum(nearest.values()) - nearest.get(candidate.family, 0)
     return sums
 
 
 def is_independent(candidate: BallotCandidate, rival: BallotCandidate) -> bool:
     """Return whether `rival` is by another model family, on a trusted device."""
-    return rival.group.key not in {candidate.group.key, UNTRUSTED_GROUP}
+    return rival.family not in {candidate.family, UNTRUSTED_GROUP}

@@ -27,7 +27,7 @@ from waggle.ranking.support import (
     format_group_name,
     list_trusted_group_strengths,
 )
-from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords
+from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
 from waggle.utils.text import format_count, format_test_name, sanitize_line
 
@@ -327,9 +327,21 @@ def _score_by_support(
     )
 
 
-def _estimate_author_accuracy(candidate: BallotCandidate) -> int:
-    """Return how often the author was right, times 2**16, by Laplace's rule of succession."""
-    return (candidate.group.right + 1) * ONE // (candidate.group.judged + 2)
+def _estimate_accuracy(group: VoterGroup) -> int:
+    """Return how often `group` was right, times 2**16, by Laplace's rule of succession."""
+    return (group.right + 1) * ONE // (group.judged + 2)
+
+
+def _score_by_track_record(
+    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
+) -> Scores:
+    """Score by accuracy. A new name is no better than the average, so it hides no poor record."""
+    known = [_estimate_accuracy(group) for group in track_records.groups.values() if group.judged]
+    newcomer = min(ONE // 2, sum(known) // len(known)) if known else ONE // 2
+    return _make_scorer(
+        lambda item: _estimate_accuracy(item.group) if item.group.judged else newcomer,
+        lambda item: format_group_name(item.group, (item.name,)),
+    )(contenders, number, track_records)
 
 
 # --- counting votes ----------------------------------------------------------------------------
@@ -472,10 +484,7 @@ _ALL_RULES = (
         name="record",
         label="track record",
         prefers="the author with the better track record",
-        score=_make_scorer(
-            _estimate_author_accuracy,
-            lambda candidate: format_group_name(candidate.group, (candidate.name,)),
-        ),
+        score=_score_by_track_record,
     ),
     Rule(
         name="trust",

@@ -32,6 +32,7 @@ class Recount:
         self.candidates = {e.id: e for e in unique if isinstance(e.body, Candidate)}
         self.voter_groups: dict[str, str] = {}
         """The voter group of each candidate's author, as the reader sees it."""
+        self.families: dict[str, str] = {}
         self.votes = [e for e in unique if isinstance(e.body, Vote)]
         self.checks = [e for e in unique if isinstance(e.body, Check)]
         self.comparisons = [(e, e.body) for e in unique if isinstance(e.body, Comparison)]
@@ -329,14 +330,14 @@ class Recount:
         return rivals
 
     def sum_similarities(self, entry: Entry) -> int:
-        """Sum the similarity to the nearest passing candidate of each other voter group."""
+        """Sum the similarity to the nearest passing candidate of each other family."""
         by_group: dict[str, list[int]] = defaultdict(list)
         for rival, pair in self.list_passing_rivals(entry):
             is_same = _candidate(rival).result == _candidate(entry).result
-            by_group[self.voter_groups[rival.id]].append(
+            by_group[self.families[rival.id]].append(
                 100 if is_same else pair.similarity if pair else 0
             )
-        by_group.pop(self.voter_groups[entry.id], None)
+        by_group.pop(self.families[entry.id], None)
         return sum(map(max, by_group.values()))
 
     def score_rival_tests(self, entry: Entry) -> Key:

@@ -330,3 +330,29 @@ def test_later_outcomes_do_not_reorder_a_finished_race(space: LocalSpace) -> Non
     assert leaderboard.load_ballot(space, task) == before
     first = leaderboard.rank_candidates(space, race("next")[0]).places[0]
     assert (first.candidate.name, first.by) == ("codex", "record")
+
+
+def test_unverified_names_agree_only_while_no_race_agent_competes(space: LocalSpace) -> None:
+    task = add_task(space)
+    for name, result in (("ann", "a"), ("bob", "a"), ("cy", "b")):
+        publish_candidate(space, task, Agent(name=name), result)
+    outcome = leaderboard.rank_candidates(space, task)
+    assert (outcome.finding.kind, outcome.places[-1].candidate.name) == ("agree", "cy")
+    publish_candidate(space, task, CLAUDE, "c", raced=True)
+    assert {place.by for place in leaderboard.rank_candidates(space, task).places} == {
+        "lot",
+        "last",
+    }
+
+
+def test_new_name_does_not_escape_a_poor_track_record(space: LocalSpace) -> None:
+    for number in range(6):
+        task = add_task(space, str(number))
+        for agent, result, status in ((CLAUDE, "a", 1), (CODEX, "b", int(number > 1))):
+            candidate = publish_candidate(space, task, agent, result, raced=True)
+            record_test_run(space, candidate, status, HIDDEN)
+    task = add_task(space)
+    publish_candidate(space, task, Agent(name="fresh"), "a", raced=True)
+    publish_candidate(space, task, CODEX, "b", raced=True)
+    first = leaderboard.rank_candidates(space, task).places[0]
+    assert (first.candidate.name, first.by) == ("codex", "record")
