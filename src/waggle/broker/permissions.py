@@ -30,7 +30,7 @@ from waggle.mcp.tools import Resource
 from waggle.ranking import candidates, rulings
 from waggle.space import LocalSpace
 from waggle.space_handle import SpaceHandle
-from waggle.state import agent_questions, facts, forge, remarks, runs, task_lists, tasks
+from waggle.state import agent_questions, facts, forge, remarks, runs, steering, task_lists, tasks
 from waggle.state.registry import FOLDS
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.utils.parsing import InputLimitError, read_limited
@@ -81,6 +81,7 @@ _FILTERED_MODULES = (
     facts,
     tasks,
     remarks,
+    steering,
     forge,
     candidates,
     rulings,

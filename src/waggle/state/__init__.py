@@ -12,6 +12,7 @@ agent_names.py       agent names that could mean several candidates
 claims.py            who is working on which task
 runs.py              agents' attempts and their checkpoints
 remarks.py           review comments that sent candidates back
+steering.py          messages to running agents, and requests that they stop
 agent_questions.py   agents' questions to the operator, and the answers
 forge_entries.py     the entry kinds for issues, pull requests and their feedback
 forge.py             their fold and queries

@@ -31,5 +31,6 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("retirements", 1, "3f5a6a75", "device", "state.retirement:RETIREMENT_FOLD"),
     LazyFold("runs", 4, "685d8de5", "run", "state.runs:RUN_FOLD"),
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
+    LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("tasks", 9, "86fadb5f", "forge task", "state.tasks:TASK_FOLD"),
 )

@@ -50,6 +50,7 @@ from waggle.state.registry import FOLDS
 from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan, RunUsage
+from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.utils.ids import REPLICA_CHARS, derive_replica_id
 from waggle.view.trust import DECISION_KINDS, Admit, AdoptOperator, Distrust, Trust, TrustDecision
@@ -585,6 +586,9 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     RunUsage: _run_usage,
     AskEnd: _answer_end,
     Remark: _remark,
+    AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
+    AgentStop: lambda world: AgentStop(task=world.task(), agent=world.random.choice((None, "a"))),
+    MessageReceipt: lambda world: MessageReceipt(task=world.task(), slot=1, messages=(UNKNOWN_ID,)),
     ForgeTask: _forge_task,
     ForgeAccount: _forge_account,
     ForgeLink: _forge_link,
