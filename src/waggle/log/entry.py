@@ -34,6 +34,8 @@ Oid = Annotated[str, Meta(pattern=r"^[0-9a-f]{40}\Z")]
 """A git object id (SHA-1)."""
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARS_MAX)]
 Percent = Annotated[int, Meta(ge=0, le=100)]
+TextHash = Annotated[str, Meta(pattern="^[0-9a-f]{32}\\Z")]
+"""The hash of a task's text; see agents/runs/task_text.py."""
 Count = Annotated[int, Meta(ge=0, le=2**53)]
 LeaseSeconds = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
 """The number of seconds after which a membership expires unless it is renewed."""

@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent
+from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent, TextHash
 from waggle.ranking.verdicts import Verdict, store_verdict
 from waggle.utils.ids import require_unique_match
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
@@ -70,6 +70,8 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The commit message that its author wrote."""
     denied_hosts: Annotated[tuple[ShortText, ...], Meta(max_length=64)] = ()
     """The hosts that the network allow-list kept its author from reaching."""
+    text_hash: TextHash | None = None
+    """The hash of the task's text as its author last saw it."""
 
 
 class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -114,7 +116,7 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
   confidence INTEGER, supersedes TEXT, flags TEXT NOT NULL, summary TEXT, content TEXT,
   raced INTEGER NOT NULL, blind INTEGER NOT NULL, worked INTEGER NOT NULL, person TEXT,
   review TEXT, held_for TEXT NOT NULL, repeats TEXT, message TEXT, denied_hosts TEXT NOT NULL,
-  ruled INTEGER NOT NULL DEFAULT 0);
+  text_hash TEXT, ruled INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX candidate_task ON candidate(task);
 CREATE INDEX candidate_latest ON candidate(replica, at);
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
@@ -122,7 +124,7 @@ CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NUL
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
     " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
-    " review, held_for, repeats, message, denied_hosts, ruled FROM candidate c"
+    " review, held_for, repeats, message, denied_hosts, text_hash, ruled FROM candidate c"
     f" {build_name_join_sql('a', 'c.author')} {build_name_join_sql('f', 'c.family')} ORDER BY c.id",
 }
 SANDBOX_VIEWS_SQL = f"""
@@ -165,7 +167,7 @@ def fold_candidates(
         number, author = tables.intern_name(entry.id), tables.intern_name(entry.writer)
         content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
         added = tables.db.execute(
-            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 26}0)",
+            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 27}0)",
             (
                 number,
                 entry.id,
@@ -193,6 +195,7 @@ def fold_candidates(
                 body.repeats,
                 body.message,
                 encode_json_array(body.denied_hosts),
+                body.text_hash,
             ),
         ).rowcount
         if body.verdict is not None:
@@ -271,6 +274,14 @@ def get_latest_time(db: sqlite3.Connection, task: str, replicas: Iterable[str]) 
     query = f"""SELECT max(at) FROM candidate WHERE task = ?
       AND +replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}"""
     return int(db.execute(query, (task, encode_json_array(replicas))).fetchone()[0] or 0)
+
+
+def read_text_hashes(db: sqlite3.Connection, task: str) -> dict[str, str]:
+    """Return the text hash of each of a task's candidates that has one, oldest first."""
+    query = (
+        "SELECT id, text_hash FROM candidate WHERE task=? AND text_hash NOT NULL ORDER BY at, id"
+    )
+    return dict(db.execute(query, (task,)).fetchall())
 
 
 def exist_for_task(db: sqlite3.Connection, task: str) -> bool:

@@ -12,8 +12,8 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        18,
-        "5f261404",
+        19,
+        "a98c25d1",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),
@@ -32,5 +32,5 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("runs", 4, "685d8de5", "run", "state.runs:RUN_FOLD"),
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
-    LazyFold("tasks", 9, "86fadb5f", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("tasks", 10, "5e10f473", "forge task", "state.tasks:TASK_FOLD"),
 )

@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid
+from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
 from waggle.utils.clock import make_timestamp
 from waggle.view.view import Tables, build_upsert_sql
 
@@ -67,6 +67,8 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The model that did the work, as the client names it."""
     session: Name | None = None
     """The client's own id for the conversation."""
+    text_hash: TextHash | None = None
+    """The hash of the task's text as its agent last saw it."""
 
 
 class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -16,7 +16,7 @@ from typing import Annotated, ClassVar, Literal, get_args
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from waggle.log.entry import Body, Count, Entry, Id, Oid
+from waggle.log.entry import Body, Count, Entry, Id, Oid, TextHash
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.parsing import decode_json
@@ -124,6 +124,10 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     assignee: Name | UnsetType = msgspec.field(default=UNSET, name="worker")
     result: Id | None = None
     """With `state`, the candidate that the work produced."""
+    text_hash: TextHash | None = None
+    """With `keeps`, the hash of the task's text after this edit."""
+    keeps: Annotated[tuple[TextHash, ...], Meta(max_length=SUPERSEDED_MAX)] = ()
+    """The hashes of earlier texts whose runs and candidates count for that text."""
 
 
 class TaskBound(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -7,7 +7,7 @@ the field registers in fields.py, and lists and counts in task_lists.py.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import cast
 
 import msgspec
@@ -109,6 +109,8 @@ CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT RO
 CREATE TABLE task_word(word INTEGER, n INTEGER, PRIMARY KEY(word, n)) WITHOUT ROWID;
 CREATE TABLE task_issue(task TEXT PRIMARY KEY, replica TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX task_issue_replica ON task_issue(replica);
+CREATE TABLE task_kept(task TEXT, new TEXT, old TEXT, replica TEXT,
+  PRIMARY KEY(task, new, old, replica)) WITHOUT ROWID;
 {task_entries.BOUNDS_SCHEMA}{fields.SCHEMA}"""
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW task AS SELECT * FROM main.task
@@ -123,6 +125,7 @@ DIGESTS: Mapping[str, str] = {
     "task_label": "SELECT label, id FROM task_label JOIN task USING(n) ORDER BY label, id",
     "task_word": "SELECT word, id FROM task_word JOIN task USING(n) ORDER BY word, id",
     "task_issue": "SELECT * FROM task_issue ORDER BY task",
+    "task_kept": "SELECT * FROM task_kept ORDER BY task, new, old, replica",
     "task_bound": task_entries.BOUNDS_DIGEST,
     **fields.DIGESTS,
 }
@@ -132,7 +135,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 9
+    version = 10
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
@@ -149,6 +152,14 @@ class TaskFold:
         db.executemany(
             "INSERT OR IGNORE INTO task_issue VALUES(?,?)",
             [(entry.id, entry.replica) for entry, body in adds if isinstance(body, ForgeTask)],
+        )
+        db.executemany(
+            "INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?)",
+            [
+                (body.task, body.text_hash or "", old, entry.replica)
+                for entry, body in edits
+                for old in body.keeps
+            ],
         )
         touched = fields.fold_edits(tables, edits)
         touched |= fields.fold_removals(db, removals)
@@ -281,6 +292,16 @@ def read_latest_edits(
         if head is not None and head.id != task:
             edits[task, name] = head
     return edits
+
+
+def list_kept_hashes(
+    db: sqlite3.Connection, task: str, text_hash: str, trusted: Container[str]
+) -> list[str]:
+    """Return the texts that a `trusted` device has declared as good as the one with `text_hash`."""
+    rows = db.execute(
+        "SELECT old, replica FROM task_kept WHERE task=? AND new=?", (task, text_hash)
+    )
+    return [old for old, replica in rows if replica in trusted]
 
 
 # --- Work paths ----------------------------------------------------------------------------------

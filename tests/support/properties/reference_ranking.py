@@ -178,7 +178,8 @@ class Recount:
                  c.result, c.size, c.tokens, c.confidence, c.supersedes, flags, c.summary, content,
                  int(c.raced), int(c.blind), get_worker_status(c), c.person, c.review,
                  json.dumps(c.held_for, separators=(",", ":")), c.repeats, c.message,
-                 json.dumps(c.denied_hosts, separators=(",", ":")), self.ruled(entry.id))
+                 json.dumps(c.denied_hosts, separators=(",", ":")), c.text_hash,
+                 self.ruled(entry.id))
             )  # fmt: skip
         return rows
 

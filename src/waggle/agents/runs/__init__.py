@@ -11,6 +11,7 @@ client_sandbox    starts one in a sandbox with those settings
 denied_hosts      the hosts that the network allow-list denied to a run
 instructions      the instructions that clients get after the task
 prompts           stores prompts of any length
+task_text         the hash of the text that agents see, and the candidates made for another
 reports           the claims, commit message or question that an agent reports
 side_commits      work that an agent left on branches or in stashes
 uncaptured_files  work in a run directory that is missing from the candidate

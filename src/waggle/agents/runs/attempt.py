@@ -388,6 +388,7 @@ class AttemptRunner:
             flags=submission.flags,
             denied_hosts=submission.denied_hosts,
             origin=submission.origin,
+            text_hash=submission.text_hash,
             key=f"race/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         return DeliveryResult(written.id if written else None)

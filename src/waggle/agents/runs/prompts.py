@@ -69,15 +69,20 @@ def save_oversized_prompt_locally(space: LocalSpace, task: str, prompt: str) -> 
 
 def load_prompt_with_note(space: LocalSpace, task: Task) -> str:
     """Return the task's full prompt, as far as it is available, plus a trusted note on the task."""
+    prompt, note = load_full_prompt(space, task), load_trusted_note(space, task)
+    if is_forge_task(space.refresh_view(), task.id):
+        prompt = _ISSUE_PROMPT.format(issue=fence_as_data(prompt))
+    return prompt + (f"\n\nNote: {note}" if note else "")
+
+
+def load_trusted_note(space: LocalSpace, task: Task) -> str:
+    """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     db = space.refresh_view()
     note = read_task_fields(db, task.id)["note"].latest_head
     has_trusted_note = note.decoded_value and get_writer_replica(note.by) in get_trusted_replicas(
         db, space.replica
     )
-    prompt = _load_full_prompt(space, task)
-    if is_forge_task(db, task.id):
-        prompt = _ISSUE_PROMPT.format(issue=fence_as_data(prompt))
-    return prompt + (f"\n\nNote: {note.decoded_value}" if has_trusted_note else "")
+    return str(note.decoded_value) if has_trusted_note else ""
 
 
 def fence_as_data(text: str) -> str:
@@ -86,7 +91,8 @@ def fence_as_data(text: str) -> str:
     return f"{fence}\n{text}\n{fence}"
 
 
-def _load_full_prompt(space: LocalSpace, task: Task) -> str:
+def load_full_prompt(space: LocalSpace, task: Task) -> str:
+    """Return the prompt of `task`, with the part that did not fit in its entry if available."""
     if not task.prompt.endswith(_TRUNCATION_MARKER):
         return task.prompt
     start = task.prompt.removesuffix(_TRUNCATION_MARKER)

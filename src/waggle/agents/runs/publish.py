@@ -9,6 +9,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from waggle.agents.runs.task_text import hash_task_text
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
@@ -76,9 +77,11 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     key: str | None = None,
     origin: AuthorKind = "freely",
     worker_report: WorkerReport | None = None,
+    text_hash: str | None = None,
 ) -> Written | None:
     """Publish `commit` as a candidate. Return None if it equals this author's previous one.
 
+    `text_hash` identifies the text that it was made for, by default that of `task`.
     Raises `limit` (a file is too large), `held` (a secret is suspected) or `invalid` (no change).
     """
     repository = space.repository
@@ -86,14 +89,15 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     tree = commits.get_tree_id(repository, commit)
     if base is not None:
         _require_publishable_change(space, base, commit, tree)
-    raced = origin != "freely"
+    raced, text_hash = origin != "freely", text_hash or hash_task_text(space, task)
+    hashes = candidates.read_text_hashes(space.refresh_view(), task.id)
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
     )
     # What an agent has published by itself lacks the worker's verdict, so it is superseded.
     if (
         previous is not None
-        and previous[1] == tree
+        and (previous[1], hashes.get(previous[0], text_hash)) == (tree, text_hash)
         and (
             worker_report is None or candidates.get_origin(space.refresh_view(), previous[0]).worked
         )
@@ -115,6 +119,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
         message=claims.message,
         raced=raced,
         blind=origin == "blind",
+        text_hash=text_hash,
     )
     if worker_report is not None:
         body = replace(body, **asdict(worker_report))
@@ -183,6 +188,7 @@ def publish_content(
         supersedes=previous[0] if previous else None,
         summary=claims.summary,
         raced=raced,
+        text_hash=hash_task_text(space, task),
     )
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
     space.commit_journal()

@@ -36,6 +36,8 @@ class Submission(Struct, frozen=True, kw_only=True):
     """The question that the agent asked, if any."""
     denied_hosts: tuple[str, ...] = ()
     """The hosts that the network allow-list denied to the agent."""
+    text_hash: str | None = None
+    """The hash of the task's text as the agent last saw it; None if it never changed."""
 
 
 Publish = Callable[[Submission], Awaitable[DeliveryResult]]

@@ -127,6 +127,7 @@ class Delivery:
             flags=submission.flags,
             denied_hosts=submission.denied_hosts,
             origin=submission.origin,
+            text_hash=submission.text_hash,
             worker_report=await self._build_report(gate_result, submission.commit),
             key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
