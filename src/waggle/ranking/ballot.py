@@ -110,6 +110,8 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     """The family that its author names, unless invented names could beat a race agent."""
     comparisons: tuple[ComparisonSide, ...] = ()
     """Its side of each comparison with another candidate, by trusted devices."""
+    is_outdated: bool = False
+    """Whether the task's text has changed since it was made, and the task has not landed."""
 
     @property
     def family(self) -> str:

@@ -86,6 +86,8 @@ def compute_finding(
     if is_decided:
         return plain
     outdated = _find_outdated_tests(plain, ranked)
+    if first.is_outdated:
+        return replace(plain, line=f"{first.name}'s change is out of date: the task's text changed")
     if first.id not in passing:
         return outdated or plain
     disagreement = _find_disagreement(plain, first, passing)
@@ -107,7 +109,7 @@ def _find_outdated_tests(
     """Report the existing tests that agents of two model families break."""
     breakers: dict[str, list[BallotCandidate]] = {}
     for item in ranked:
-        if item.verdict and item.rejected is None and not is_untrusted(item):
+        if item.verdict and item.rejected is None and not (item.is_outdated or is_untrusted(item)):
             for test in item.verdict.broken_tests:
                 breakers.setdefault(test, []).append(item)
     tests = [test for test, items in breakers.items() if len({item.family for item in items}) > 1]

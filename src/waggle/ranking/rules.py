@@ -34,6 +34,8 @@ from waggle.utils.text import format_count, format_test_name, sanitize_line
 SortKey = int | tuple["SortKey", ...]
 DescribeScore = Callable[[BallotCandidate], str]
 REASON_CHARS_SHOWN = 100
+_OUTDATED_TIER_MAX = 2
+"""A candidate for an earlier text of the task ranks only above failures."""
 
 
 class Scores(Struct, frozen=True):
@@ -104,7 +106,8 @@ def has_failed(candidate: BallotCandidate) -> bool:
 
 def is_passing(candidate: BallotCandidate) -> bool:
     """Return whether a candidate is trusted and still in the running, and so counts as a rival."""
-    return candidate.rejected is None and not has_failed(candidate) and not is_untrusted(candidate)
+    is_out = candidate.rejected is not None or candidate.is_outdated
+    return not (is_out or has_failed(candidate) or is_untrusted(candidate))
 
 
 def index_passing(contenders: Iterable[BallotCandidate]) -> dict[str, BallotCandidate]:
@@ -157,7 +160,16 @@ def get_test_result_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
     """
     checks = candidate.checks
     tier = _compute_test_result_tier(candidate)
-    order = (tier, -checks.breaks, checks.fixes, checks.passed, -checks.failed)
+    capped = min(tier, _OUTDATED_TIER_MAX) if candidate.is_outdated else tier
+    order = (
+        capped,
+        not candidate.is_outdated,
+        tier,
+        -checks.breaks,
+        checks.fixes,
+        checks.passed,
+        -checks.failed,
+    )
     return *order, -bool(checks.failed_peer_test)
 
 
@@ -201,6 +213,8 @@ def _format_added_tests(candidate: BallotCandidate) -> str:
 def describe_test_result(candidate: BallotCandidate) -> str:
     """Describe a candidate's test results, with its verdict if that lowers its rank."""
     summary, verdict = format_test_summary(candidate), candidate.verdict
+    if candidate.is_outdated:
+        return f"{summary}, but {candidate.name}'s change is out of date"
     if verdict is None or verdict.is_accepted or candidate.checks.cheated_test:
         return summary
     if verdict.awaits_review:

@@ -15,6 +15,7 @@ from waggle.agents.runs import prompts
 from waggle.errors import WaggleError
 from waggle.log.entry import Body
 from waggle.log.line import validate_name
+from waggle.ranking import candidates
 from waggle.space import Draft
 from waggle.state import tasks
 from waggle.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit, TaskRemove
@@ -121,7 +122,7 @@ class QueueImporter:
         new_ids, updates = set(self.outcome.added), list[tuple[TaskEntry, str, str, Draft]]()
         for entry in parsed.entries:
             task = tasks_by_id.get(lines.get(entry.number, ""))
-            if task is None or task.state != "open":
+            if task is None or not (task.state == "open" or candidates.exist_for_task(db, task.id)):
                 continue
             prompt, notes = task.body.prompt, parsed.get_item_notes(entry.item)
             full_prompt = f"{task.body.title}{NOTES_SEPARATOR}{notes}" if notes else ""

@@ -40,7 +40,7 @@ from waggle.workqueue.landing.pull_request_branch import (
     update_and_push_branch,
 )
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.worktree import commits
@@ -294,6 +294,7 @@ def land_race_candidate(
 
     The other tests run again if that branch has moved.
     """
+    leaderboard.require_current_text(context.space, task.id, candidate_id, "nothing landed")
     if is_forge_task(context.space.refresh_view(), task.id):
         raise WaggleError(
             "not_allowed",

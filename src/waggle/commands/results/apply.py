@@ -315,7 +315,8 @@ def apply(
     outcome = apply_change(
         context.repository, base, selected.commit, record, confirm_paths, mark_conflicts=merge
     )
-    closing_entry = None if outcome.record is None else _close_race_task(context, task, selected.id)
+    is_finished = outcome.record is not None and not selected.is_outdated
+    closing_entry = _close_race_task(context, task, selected.id) if is_finished else None
     if closing_entry is not None and outcome.record is not None:
         undo_log.record_task_done_entry(outcome.record, closing_entry)
     return AppliedShape(

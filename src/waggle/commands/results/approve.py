@@ -196,6 +196,7 @@ def _resolve_candidates_to_approve(
         ):
             snapshot = rebuild_queue_snapshot(context)
         candidate = candidate or _find_candidate_in_review(context, task.id, snapshot)
+        leaderboard.require_current_text(context.space, task.id, candidate, "nothing was approved")
         if snapshot is not None:
             _require_up_to_date_candidate(snapshot, candidate)
         if chosen.setdefault(task.id, candidate) != candidate:
@@ -233,6 +234,9 @@ def _find_candidate_in_review(context: Context, task: str, snapshot: Snapshot | 
             ]
             if waiting:
                 return max(waiting, key=lambda candidate: candidate.at).id
+    for leader in leaderboard.rank_candidates(context.space, task).places[:1]:
+        refusal = "nothing was approved"
+        leaderboard.require_current_text(context.space, task, leader.candidate.id, refusal)
     in_review = [
         candidate.id
         for candidate in ballot.current

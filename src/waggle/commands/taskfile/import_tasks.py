@@ -15,8 +15,10 @@ from waggle.commands.operation import arg, operation, opt
 from waggle.commands.taskfile.render import QUEUE_FILE
 from waggle.commands.tasks.claims import LEASE_S
 from waggle.commands.tasks.edit import TaskAddRequest, build_task_body
+from waggle.commands.tasks.text_edits import explain_text_changes
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.state.task_entries import State, TaskAdd
+from waggle.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.store.journal import JOURNAL_FILE
 from waggle.taskfile.formats.model import Omission
 from waggle.taskfile.importer import ImportDestination, ImportOptions, import_task_file
@@ -188,10 +190,17 @@ def import_queue_file(
         open_space=lambda: context.space,
         open_writer=open_writer,
     )
+    started_ms = context.runtime.now_ms()
     outcome = import_task_file(os.path.join(context.cwd, path), destination, options)
     for writer in writers:
         if writer.last_write and (key := context.get_stored_idempotency_key()):
             context.space.journal.record_idempotency_key(context.space.name, key, writer.last_write)
+    if outcome.edited:
+        db = context.space.refresh_view()
+        edits = read_latest_edits(db, ("title", "prompt"))
+        recent = {task for (task, _), edit in edits.items() if edit.at >> 16 >= started_ms}
+        reworded = list_tasks_by_id(db, filter(recent.__contains__, outcome.edited))
+        outcome.notes += explain_text_changes(context, reworded)
     return Imported(
         added=outcome.added,
         edited=outcome.edited,

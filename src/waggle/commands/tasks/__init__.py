@@ -1,7 +1,8 @@
 """Commands for tasks.
 
-edit     adds, edits, completes and removes tasks
-claims   takes, renews and releases claims
-listing  lists and shows tasks
-output   their result types and text output
+edit        adds, edits, completes and removes tasks
+claims      takes, renews and releases claims
+listing     lists and shows tasks
+text_edits  what a new text means for runs and candidates
+output      their result types and text output
 """

@@ -20,6 +20,7 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
+from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.tasks import output
 from waggle.errors import WaggleError
 from waggle.ledger import task_locks
@@ -277,6 +278,9 @@ class EditRequest(Struct, frozen=True, kw_only=True):
     work: WorkOpt = ()
     protect: ProtectOpt = ()
     no_globs: Annotated[bool, opt("remove all --work and --protect globs")] = False
+    keep: Annotated[
+        bool, opt("only correct the text: running agents and candidates stay valid")
+    ] = False
     supersedes: SupersedesOpt = ()
 
 
@@ -289,6 +293,8 @@ class TaskWritten(Model, frozen=True, kw_only=True):
     cycle: tuple[str, ...]
     """The dependency cycle that contains the task; empty if there is none."""
     durable: Durable = Durable()
+    effect: str = ""
+    """What a new text means for the work that was done on the task."""
 
 
 def _append_task_edit(
@@ -312,6 +318,7 @@ def _append_task_edit(
 
 def _format_written_task(result: TaskWritten) -> Iterator[str]:
     yield from output.format_task_row(result.task)
+    yield from filter(None, [result.effect])
     yield from output.format_conflicts(result.conflicts)
     if result.conflicts:
         name = shorten_id(result.task.id)
@@ -347,6 +354,8 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     """Edit a task.
 
     Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`.
+    A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates
+    that have not landed are then out of date until an agent revises them, unless you pass `--keep`.
     """
     if request.no_review and is_race_agent(context.environ):
         raise WaggleError(
@@ -384,9 +393,9 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         new_bounds = build_work_and_protect_entry(
             context, resolved_task, current_bounds, work=request.work, protect=request.protect
         )
-    if new_bounds is not None and not values:
+    if new_bounds is not None and not (values or request.keep):
         return _append_task_edit(context, new_bounds)
-    if not values:
+    if not (values or request.keep):
         raise WaggleError(
             "invalid",
             "no changes were specified",
@@ -394,9 +403,29 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         )
     superseded = output.select_superseded_writes(context, task, values, request.supersedes)
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
-    outcome = _append_task_edit(context, body, new_bounds, prompts.build_prompt_attachment(prompt))
-    prompts.save_oversized_prompt_locally(context.space, task, prompt)
-    return outcome
+    return _append_text_edit(context, body, new_bounds, prompt, keep=request.keep)
+
+
+def _append_text_edit(
+    context: Context, body: TaskEdit, bounds: TaskBound | None, prompt: str, *, keep: bool
+) -> TaskWritten:
+    """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
+    from waggle.agents.runs import prompts, task_text
+    from waggle.commands.tasks import text_edits
+
+    space, task = context.space, context.resolve_task(body.task)
+    before = task_text.hash_task_text(space, task)
+    body = text_edits.keep_results(context, task, body, prompt) if keep else body
+    outcome = _append_task_edit(context, body, bounds, prompts.build_prompt_attachment(prompt))
+    prompts.save_oversized_prompt_locally(space, task.id, prompt)
+    task = context.resolve_task(task.id)
+    if is_race_agent(context.environ):  # it does not see the whole queue
+        return outcome
+    if keep:
+        refresh_snapshot(context)
+        return replace(outcome, effect="its runs and candidates count for this text")
+    changed = [] if before == task_text.hash_task_text(space, task) else [task]
+    return replace(outcome, effect="".join(text_edits.explain_text_changes(context, changed)))
 
 
 @operation(
@@ -433,6 +462,10 @@ def task_done(
         result=None if result is None else context.resolve_candidate(result, task),
         note=UNSET if note is None else note,
     )
+    if note is not None:  # it reports on the work, and asks for nothing
+        from waggle.commands.tasks.text_edits import keep_results
+
+        body = keep_results(context, context.resolve_task(task), body)
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
     outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)

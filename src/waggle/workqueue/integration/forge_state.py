@@ -130,6 +130,16 @@ def compute_revisions(
         and attempt.candidate
         and candidates[attempt.candidate].accepted
     }
+    valid = {
+        item.task: item.id
+        for item in candidates.values()
+        if item.is_eligible_for_branch or item.awaits_review
+    }
+    successors = {
+        item.id: valid[item.task]
+        for item in candidates.values()
+        if item.is_outdated and item.task in valid
+    } | successors
     ended = {
         (pull.body.task, pull.body.number)
         for pull in records.pulls

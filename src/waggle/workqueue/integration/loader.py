@@ -14,6 +14,7 @@ from sys import intern
 import msgspec
 
 from waggle.agents import command_lines
+from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.ranking import candidates, rulings
 from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
@@ -103,6 +104,14 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
     queued_candidates = _load_candidates(
         db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
     )
+    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note"))}
+    queued_candidates |= {
+        candidate: msgspec.structs.replace(queued_candidates[candidate], outdated_text=text_hash)
+        for task in listed
+        if task.id in edited
+        for candidate, text_hash in find_outdated_candidates(space, task).items()
+        if candidate in queued_candidates
+    }
     records = _load_forge_records(db, trusted)
     planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
     revised = _map_revisions_to_originals(planned, records, queued_candidates)

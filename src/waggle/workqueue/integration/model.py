@@ -104,6 +104,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """The candidate that it was asked to rebase, if it makes exactly the same change."""
     is_superseded: bool = False
     """Whether a revision has replaced it."""
+    outdated_text: str = ""
+    """The hash of the text that it was made for, if that changed before it landed."""
     is_declined: bool = False
     """Whether it is rejected only because its pull request was closed, which reverts nothing."""
     merged_as: str | None = None
@@ -117,6 +119,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
         return not self.accepted or bool(self.review)
 
     @property
+    def is_outdated(self) -> bool:
+        """Whether it was made for another text than its task has now."""
+        return bool(self.outdated_text)
+
+    @property
     def is_approved_after_blame(self) -> bool:
         """Whether the operator approved it although the branch's tests had failed with it."""
         return (
@@ -128,7 +135,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     @property
     def awaits_review(self) -> bool:
         """Whether it would be accepted if the operator approved it."""
-        is_decided = self.approved or self.rejected or self.is_superseded
+        is_decided = self.approved or self.rejected or self.is_superseded or self.is_outdated
         return self.accepted and bool(self.review) and not is_decided
 
     @property
@@ -144,7 +151,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     @property
     def is_eligible_for_branch(self) -> bool:
         """Whether it may be on the integration branch, ignoring conflicts and dependencies."""
-        if self.rejected or self.is_superseded:
+        if self.rejected or self.is_superseded or self.is_outdated:
             return False
         return self.approved or (self.accepted and not self.review)
 

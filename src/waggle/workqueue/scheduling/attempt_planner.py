@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -43,6 +43,15 @@ _REBASE_PROMPT = """\
 
 This task was done before, but that change no longer works with later changes: {why}.
 Make the same change so that it works with the current code. The old change was:
+
+{change}"""
+
+_OUTDATED_PROMPT = """\
+
+
+The change below was made for an earlier text of this task. Your files already contain it, unless it
+conflicts with later work. Revise it to fit the text above, and remove what that no longer asks for.
+If it fits already, leave it as it is.
 
 {change}"""
 
@@ -124,6 +133,11 @@ class AttemptPlanner:
         extra_prompt = answers + _describe_failures(failed)
         if initial_change and last and last.is_interrupted:
             extra_prompt += _INTERRUPTED_PROMPT
+        outdated = _find_outdated_candidate(queue_state.candidates.values(), task.id)
+        if outdated and not joined_attempt and scheduled.failures < FRESH_START_FAILURES:
+            initial_change = initial_change or (outdated.base, outdated.commit)
+            change = format_diff_for_prompt(self._space.repository, outdated.base, outdated.commit)
+            extra_prompt += _OUTDATED_PROMPT.format(change=change)
         return replace(
             plan,
             initial_change=initial_change,
@@ -242,7 +256,7 @@ class AttemptPlanner:
             return next(((item.base, item.commit) for item in own if item.at > last.at), None)
         failed = [
             item for item in candidates
-            if item.task == last.task and not item.accepted and not item.rejected
+            if item.task == last.task and not (item.accepted or item.rejected or item.is_outdated)
         ]  # fmt: skip
         best = max(failed, key=lambda item: item.at, default=None)
         return (best.base, best.commit) if best and 0 < failures < FRESH_START_FAILURES else None
@@ -250,6 +264,24 @@ class AttemptPlanner:
     def choose_random_element(self, choices: Sequence[T]) -> T:
         """Return a random element of `choices`."""
         return choices[self._random_below(len(choices))]
+
+
+def _find_outdated_candidate(
+    candidates: Iterable[QueuedCandidate], task: str
+) -> QueuedCandidate | None:
+    """Return the candidate that represented `task` before its text last changed, if any."""
+    outdated = [
+        item
+        for item in candidates
+        if item.task == task and item.is_outdated and not (item.rejected or item.is_superseded)
+        if item.accepted or item.approved or item.awaits_choice
+    ]
+    latest = {item.outdated_text: item.at for item in sorted(outdated, key=lambda item: item.at)}
+    return max(
+        outdated,
+        key=lambda item: (latest[item.outdated_text], item.approved, item.chosen, item.at),
+        default=None,
+    )
 
 
 def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:

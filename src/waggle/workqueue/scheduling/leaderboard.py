@@ -10,6 +10,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from waggle.agents.runs.task_text import OUTDATED_REASON, find_outdated_candidates
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
 from waggle.ranking.ballot import Ballot, BallotCandidate
@@ -19,6 +20,7 @@ from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling.status_cache import find_accepted_candidate
 
@@ -27,15 +29,14 @@ def load_ballot(space: LocalSpace, task: str) -> Ballot:
     """Return a task's candidates with all the evidence that this device has about them."""
     db = space.refresh_view()
     for stored_task in list_tasks_by_id(db, [task]):
-        return _read_ballot(space, db, task, stored_task.body.base)
+        return _read_ballot(space, db, stored_task)
     return ballot.read_ballot(db, task, get_trusted_replicas(db, space.replica), space.replica)
 
 
 def _read_ballot(
     space: LocalSpace,
     db: sqlite3.Connection,
-    task: str,
-    base: str | None,
+    task: Task,
     *,
     with_track_records: bool = True,
 ) -> Ballot:
@@ -46,8 +47,9 @@ def _read_ballot(
     builds on other candidates, whose changes would otherwise be shown as its own.
     """
     trusted = get_trusted_replicas(db, space.replica)
+    base = task.body.base
     stored_ballot = ballot.read_ballot(
-        db, task, trusted, space.replica, with_track_records=with_track_records
+        db, task.id, trusted, space.replica, with_track_records=with_track_records
     )
 
     def correct_base(candidate: BallotCandidate) -> BallotCandidate:
@@ -61,9 +63,35 @@ def _read_ballot(
             return candidate
         return msgspec.structs.replace(candidate, base=base)
 
+    outdated = find_outdated_candidates(space, task)
+    if outdated and find_accepted_candidate(space.store_dir, task.id, landed=True):
+        outdated = {}
+    # A ruling belongs to the text too.
     return msgspec.structs.replace(
-        stored_ballot, candidates=tuple(map(correct_base, stored_ballot.candidates))
+        stored_ballot,
+        candidates=tuple(
+            msgspec.structs.replace(
+                item, is_outdated=True, ruled=0, flags=(OUTDATED_REASON, *item.flags)
+            )
+            if item.id in outdated
+            else item
+            for item in map(correct_base, stored_ballot.candidates)
+        ),
+        rulings=tuple(item for item in stored_ballot.rulings if item.candidate not in outdated),
     )
+
+
+def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
+    """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
+    if any(
+        item.id == candidate and item.is_outdated for item in load_ballot(space, task).candidates
+    ):
+        raise WaggleError(
+            "invalid",
+            f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
+            f"`waggle work` has an agent revise it. If the change fits the new text, run `waggle "
+            f"task edit {shorten_id(task)} --keep` and try again.",
+        )
 
 
 def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
@@ -120,9 +148,7 @@ def _rank_candidates(
         first_approvals = ballot.count_first_approvals(
             db, stored_task.id, stored_task.body.electorate
         )
-    task_ballot = _read_ballot(
-        space, db, stored_task.id, stored_task.body.base, with_track_records=with_track_records
-    )
+    task_ballot = _read_ballot(space, db, stored_task, with_track_records=with_track_records)
     if among is not None:
         kept = tuple(item for item in task_ballot.candidates if item.id in among)
         task_ballot = msgspec.structs.replace(task_ballot, candidates=kept)

@@ -21,7 +21,7 @@ _DISPUTED_REASON = "the task's candidates disagree"
 
 
 def group_rivals_by_task(queue_state: QueueState) -> dict[str, list[QueuedCandidate]]:
-    """Return the candidates of each task's attempts that are neither rejected nor replaced.
+    """Return the candidates of each task's attempts that are not rejected, replaced or outdated.
 
     A revision by `waggle remark` is no rival: it replaces its original only if it is approved.
     """
@@ -31,7 +31,8 @@ def group_rivals_by_task(queue_state: QueueState) -> dict[str, list[QueuedCandid
     produced -= rebased
     rivals: dict[str, list[QueuedCandidate]] = {}
     for item in candidates.values():
-        if item.approved or (item.id in produced and not (item.rejected or item.is_superseded)):
+        is_standing = item.id in produced and not (item.rejected or item.is_superseded)
+        if (item.approved or is_standing) and not item.is_outdated:
             rivals.setdefault(item.task, []).append(item)
     return rivals
 

@@ -54,6 +54,8 @@ ENTANGLED_SHARE = 1 / 3
 DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
 
+TEXT_CHANGED_REASON = "its text has changed, so its candidate needs a revision"
+
 TaskState = Literal[
     "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"
 ]
@@ -254,8 +256,13 @@ def _compute_unblocked_task_state(
         item in branch.excluded and queue_state.candidates[item].at > task.edited_at
         for item in candidate_ids
     )
+    outdated = {item for item in candidate_ids if queue_state.candidates[item].is_outdated}
+    # This also ends the revisions if devices disagree about the text.
+    conflicts_or_outdated = conflicts + sum(item.candidate in outdated for item in relevant)
     failures = (
-        len(failed) + _count_kills_without_progress(relevant) + conflicts // CONFLICTS_PER_FAILURE
+        len(failed)
+        + _count_kills_without_progress(relevant)
+        + conflicts_or_outdated // CONFLICTS_PER_FAILURE
     )
     holder = queue_state.holders.get(task.id)
     if holder is not None and holder.blocks_workers(task, now_ms):
@@ -281,6 +288,8 @@ def _compute_unblocked_task_state(
         if last
         else branch.excluded[excluded[-1].id]
         if conflicts
+        else TEXT_CHANGED_REASON
+        if outdated
         else ""
     )
     if failures >= ATTEMPTS_MAX and to_rebase is None:

@@ -110,6 +110,13 @@ def take_snapshot(
     on_target = target.list_landed_candidates(
         repository, target_branch.commit, queue_state, recorded
     )
+    # An edit has no effect on what has landed.
+    landed = {
+        item: replace(queued, outdated_text="")
+        for item in on_target
+        if (queued := queue_state.candidates.get(item)) and queued.is_outdated
+    }
+    queue_state = replace(queue_state, candidates={**queue_state.candidates, **landed})
     if any(candidate.blame for candidate in queue_state.candidates.values()):
         queue_state = mark_blamed_candidates(
             queue_state, refs.find_latest_non_queue_commit(repository, target_branch.commit)
