@@ -26,7 +26,7 @@ def test_edited_task_is_revised_from_its_files(queue_project: QueueProject) -> N
 
     assert "out of date" in edit("--prompt", "assert open('a.txt').read() == 'old'")
     assert "a.txt" not in project.files()
-    assert "out of date" in project.waggle("approve", first).stderr
+    assert "out of date" in project.waggle("approve", first).err
     edit("--keep")
     assert list_results(project) == [first]
 
@@ -41,7 +41,7 @@ def test_edited_task_is_revised_from_its_files(queue_project: QueueProject) -> N
 
 def test_repeated_import_outdates_a_finished_task(queue_project: QueueProject) -> None:
     line = "- [ ] open('a.txt', 'w').write('old')\n"
-    queue_project.write({"TODO.md": f"{line}  Keep it short.\n"})
+    queue_project.write({"TODO.md": f"{line}  - Keep it short.\n"})
     queue_project.json("import", "TODO.md")
     queue_project.work(*TEST)
     text = (queue_project.repo_root / "TODO.md").read_text()
