@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import time
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Protocol
@@ -62,6 +63,8 @@ JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
 """The pauses after which finished work is judged again if judging it raised an error."""
 _COMPARISON_SLOT = 0
 """Stands for a comparison among the runs that are being judged, whose slots start at 1."""
+SAME_SIGNAL_WINDOW_S = 1.0
+"""An agent that exits longer than this before its worker is stopped has ended by itself."""
 _DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
@@ -200,7 +203,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             tree = await attempt.get_or_create_worktree()
             await attempt.execute(tree)
         except asyncio.CancelledError:
-            if not has_submitted:  # the signal that stops the worker may have ended it
+            if not has_submitted and _has_just_exited(attempt):
                 remove_pid_file(attempt.outcome_path)
             self._record_stop(attempt, "its worker stopped")
             raise
@@ -366,7 +369,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         A run that ended without its outcome being recorded needs no agent, so any plan takes it.
         Otherwise the run must be the same agent's, and its client must keep its conversation.
         """
-        if plan.joins_agent or plan.answered:
+        if plan.joins_agent:
             return None
         command = command_lines.abbreviate_home(plan.agent)
         db, local_replica = self.space.refresh_view(), self.space.replica
@@ -390,7 +393,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             if os.path.exists(self.space.get_run_path(task.id, f"{run.label}.outcome.json")):
                 return run
             has_conversation = command_lines.resolve_logged_spec(run.command).output_format
-            if run.command == command and has_conversation and not plan.rebases:
+            if run.command == command and has_conversation and not (plan.rebases or plan.answered):
                 return run
         return None
 
@@ -417,6 +420,12 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             changes=changes, message="earlier progress\n", name=name, email=email, at_s=0
         )
         return write_commits(self.space.repository, base, [new_commit])[0].commit
+
+
+def _has_just_exited(attempt: AttemptRunner) -> bool:
+    """Return whether the signal that stops the worker may be what ended the agent of `attempt`."""
+    path = attempt.outcome_path
+    return os.path.exists(path) and time.time() - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
