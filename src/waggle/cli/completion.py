@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from functools import partial
 
 import click
@@ -84,12 +85,10 @@ def _complete_ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[s
     if not os.path.exists(path):
         return []
     prefix = incomplete.lower()
-    view = open_connection(path, timeout=_TIMEOUT_S, isolation_level=None)
-    try:
+    with closing(open_connection(path, timeout=_TIMEOUT_S, isolation_level=None)) as view:
         view.execute("PRAGMA query_only = ON")
         rows = [row for kind in kinds for row in _ID_FINDERS[kind](view, prefix)]
-    finally:
-        view.close()
+
     length = max(8, len(prefix))
     return [
         CompletionItem(entry[:length], help=_sanitize_title_for_shell(title))

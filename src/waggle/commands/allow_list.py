@@ -16,7 +16,7 @@ from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network import gateway
 from waggle.sandbox.services import checks, host
 from waggle.state.tasks import Task
-from waggle.utils.files import write_private_file
+from waggle.utils.files import read_file, write_private_file
 from waggle.workqueue.integration import target
 from waggle.workqueue.settings import policy
 from waggle.worktree import commits
@@ -49,8 +49,7 @@ def read_checkout_file(context: Context) -> bytes:
     path = os.path.join(context.cwd_repository.work_tree or os.devnull, policy.POLICY_FILE)
     if not os.path.isfile(path):
         return b""
-    with open(path, "rb") as file:
-        return file.read()
+    return read_file(path)
 
 
 def _read_checkout_hosts(context: Context) -> tuple[str, ...] | None:

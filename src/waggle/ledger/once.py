@@ -17,7 +17,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from hashlib import blake2b
 from typing import TYPE_CHECKING
@@ -43,6 +43,7 @@ from waggle.state.effects import (
 from waggle.utils.files import (
     fsync_descriptor,
     read_cache_file,
+    remove_if_present,
     write_cache_file,
     write_private_file,
 )
@@ -344,8 +345,7 @@ class EffectDirectory:
             if self._try_write_outcome_to_ledger(effect, finished):
                 raise  # recorded nowhere, so the effect is in doubt
             return finished, ""
-        with suppress(FileNotFoundError):  # already removed; the log has the outcome
-            os.remove(self.get_path(effect.run + _MARKER_SUFFIX))
+        remove_if_present(self.get_path(effect.run + _MARKER_SUFFIX))  # the log has the outcome
         with self._ledger.use_short_timeout():
             return finished, self._try_write_outcome_to_ledger(effect, finished)
 

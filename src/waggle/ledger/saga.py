@@ -31,6 +31,7 @@ from waggle.ledger.once import (
 from waggle.log.entry import Agent
 from waggle.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
 from waggle.store.identity import resolve_agent_fields
+from waggle.utils.files import read_file
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -101,8 +102,7 @@ def _load_result(effect_dir: EffectDirectory, key: str, effect: Effect) -> Any: 
     out = effect.out
     if effect.kept:
         try:
-            with open(effect_dir.get_path(f"{effect.run}.out"), encoding="utf-8") as file:
-                out = file.read()
+            out = read_file(effect_dir.get_path(f"{effect.run}.out")).decode()
         except FileNotFoundError:
             raise WaggleError(
                 "not_found",

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.errors import WaggleError
-from waggle.utils.files import write_private_file
+from waggle.utils.files import remove_if_present, write_private_file
 
 if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
@@ -105,8 +105,7 @@ def release_task(space: LocalSpace, task: str, holder: str, done_entry: str = ""
             with ledger.use_short_timeout():
                 ledger.put(_build_lock_key(task), msgspec.json.encode(released), value)
     for marker_path in marker_paths:
-        with suppress(FileNotFoundError):  # another process removed it first
-            os.remove(marker_path)
+        remove_if_present(marker_path)
 
 
 def _build_lock_key(task: str) -> str:

@@ -42,7 +42,7 @@ from waggle.logstore.segments import InvalidSegmentError, SegmentReader, verify_
 from waggle.store.identity import Identity
 from waggle.store.journal import Journal
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX, timestamp_to_millis
-from waggle.utils.files import write_private_file
+from waggle.utils.files import read_file, write_private_file
 from waggle.utils.ids import compute_next_hash
 
 if TYPE_CHECKING:
@@ -96,8 +96,7 @@ def refresh_allowed_signers(journal: Journal, logs: SegmentReader) -> str:
 def _read_line_set(path: str) -> set[str] | None:
     """Return the set of lines in a file, or None if it does not exist."""
     try:
-        with open(path, encoding="utf-8") as file:
-            return set(file.read().splitlines())
+        return set(read_file(path).decode().splitlines())
     except FileNotFoundError:
         return None  # created when the first keys are written
 

@@ -6,6 +6,7 @@ import re
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
+from contextlib import closing
 from functools import cache
 from typing import Annotated, Any
 from urllib.parse import unquote
@@ -212,12 +213,9 @@ class Dispatcher:
         """Start a long-running tool in its own thread. Return its result and stop futures."""
 
         def run_tool(stopped: Future[None]) -> ToolResult:
-            dispatcher = self.clone()
-            dispatcher.stopped = stopped
-            try:
+            with closing(self.clone()) as dispatcher:
+                dispatcher.stopped = stopped
                 return dispatcher.call_tool(name, arguments, client, on_event)
-            finally:
-                dispatcher.close()
 
         self.call_count += 1
         return self._background.start_job(run_tool)

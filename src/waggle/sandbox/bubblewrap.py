@@ -45,6 +45,7 @@ from waggle.sandbox.mounts import (
 )
 from waggle.sandbox.network import confinement, launcher
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.utils.files import write_file
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -342,8 +343,7 @@ class BubblewrapSandbox(Sandbox):
         for n, path in enumerate(find_client_settings(self.repo_root, self._provisionable_paths)):
             if path not in granted:
                 source = os.path.join(tree.run_dir, f"client-settings-{n}")
-                with open(source, "wb") as file:
-                    file.write(b"{}\n" if ".json" in os.path.basename(path) else b"")
+                write_file(source, b"{}\n" if ".json" in os.path.basename(path) else b"")
                 table.add_mount(path, Mount(option="--ro-bind", source=source, is_dir=False))
 
     def _mount_moved_dirs(self, table: MountTable, tree: Worktree, env: Mapping[str, str]) -> None:

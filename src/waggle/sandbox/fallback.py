@@ -8,7 +8,6 @@ tests cannot read the original.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import shutil
@@ -42,6 +41,7 @@ from waggle.sandbox.network import launcher
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
 from waggle.sandbox.relocation import replace_paths
 from waggle.sandbox.run_copies import RunCopier
+from waggle.utils.files import remove_if_present, write_file
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -217,8 +217,7 @@ class CopyingSandbox(Sandbox):
                 os.path.realpath(os.path.dirname(path)), [os.path.realpath(tree.home)]
             ):
                 continue  # a linked directory of the user's already provides it
-            with contextlib.suppress(FileNotFoundError):  # usually no other file takes its place
-                os.remove(path)
+            remove_if_present(path)
             if file.is_redacted:
                 write_redacted_copy(file, path)
             else:
@@ -260,8 +259,7 @@ def _install_python_redirect(tree: Worktree, original: str) -> str:
     if not os.path.exists(hook):
         os.makedirs(directory, exist_ok=True)
         paths = "\0".join(map(os.path.realpath, (original, tree.tree)))
-        with open(os.path.join(directory, python_redirect.PATHS_FILE), "wb") as file:
-            file.write(os.fsencode(paths))
+        write_file(os.path.join(directory, python_redirect.PATHS_FILE), os.fsencode(paths))
         shutil.copyfile(python_redirect.__file__, f"{hook}.new")
         os.replace(f"{hook}.new", hook)
     return directory

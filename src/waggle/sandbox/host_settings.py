@@ -18,6 +18,7 @@ from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, redaction, variables
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.utils.files import write_file
 
 SETTINGS_BYTES_MAX = 1024 * 1024
 """A larger file is not searched for credentials, so it is withheld whole."""
@@ -248,5 +249,4 @@ def _read_text(path: str) -> str | None:
 def write_redacted_copy(file: SettingsFile, path: str) -> None:
     """Write what a run may see of `file` to `path`."""
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    with open(path, "w", encoding="utf-8", errors="surrogateescape", newline="") as copy:
-        copy.write(file.text or "")
+    write_file(path, (file.text or "").encode(errors="surrogateescape"))

@@ -21,6 +21,7 @@ from waggle.git.subprocess_git import Git
 from waggle.sandbox import host_tools
 from waggle.sandbox.cloning import copy_path
 from waggle.sandbox.symlinks import is_package_environment, resolve_provisioned_link
+from waggle.utils.files import read_file, write_file
 from waggle.utils.parsing import decode_json
 from waggle.worktree import capture, run_dirs
 from waggle.worktree.run_dirs import TreeGit, Worktree, is_path_free, remove_run_dir
@@ -281,8 +282,7 @@ def is_provisioned(tree: Worktree, *, sandboxed: bool) -> bool:
 def read_provisions(tree: Worktree) -> Provisions | None:
     """Return what `tree` was provisioned with, or None if it has not been provisioned."""
     try:
-        with open(_get_provisions_path(tree), "rb") as file:
-            return decode_json(file.read(), Provisions)
+        return decode_json(read_file(_get_provisions_path(tree)), Provisions)
     except FileNotFoundError:
         return None
 
@@ -348,8 +348,7 @@ def iter_own_cache_dirs(
 
 def write_provisions(tree: Worktree, provisions: Provisions) -> None:
     """Record that `tree` is provisioned, so that this is not repeated after an agent has run."""
-    with open(f"{_get_provisions_path(tree)}.new", "wb") as file:
-        file.write(msgspec.json.encode(provisions))
+    write_file(f"{_get_provisions_path(tree)}.new", msgspec.json.encode(provisions))
     os.replace(f"{_get_provisions_path(tree)}.new", _get_provisions_path(tree))
 
 
@@ -436,8 +435,7 @@ def create_mask_layer(tree: Worktree) -> str:
     for path in filter(provisions.hides_user_version, provisions.mounts):
         if is_path_free(mask, path):
             os.makedirs(os.path.dirname(os.path.join(mask, path)), exist_ok=True)
-            with open(os.path.join(mask, path), "wb"):
-                pass
+            write_file(os.path.join(mask, path), b"")
     return mask
 
 

@@ -22,6 +22,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox import capped_log, strays
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.strays import PID_FILE_VARIABLE
+from waggle.utils.files import remove_if_present
 from waggle.utils.keep_awake import keep_awake
 from waggle.utils.process import (
     INTERRUPT_FIRST_ENV,
@@ -268,8 +269,7 @@ def _write_pid_file(pid_file: str, pid: int | None) -> None:
 def remove_pid_file(pid_file: str) -> None:
     """Remove the PID file of a program that has exited along with all its descendants."""
     for path in (strays.get_marker_path(pid_file), pid_file):
-        with contextlib.suppress(FileNotFoundError):  # already removed
-            os.remove(path)
+        remove_if_present(path)
 
 
 def kill_orphans(pid_file: str) -> bool:

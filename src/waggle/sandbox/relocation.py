@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from waggle.sandbox.file_trees import StatsByPath, contains_any, get_version, translate_read_errors
 from waggle.utils.debug import log_debug
-from waggle.utils.files import translate_write_errors
+from waggle.utils.files import read_file, translate_write_errors, write_file
 
 PathMap = Mapping[str, str]
 """The path of each copy, by the path of its original."""
@@ -85,16 +85,14 @@ def rewrite_file(path: str, path_map: PathMap) -> None:
     """Replace paths in a text file. Its new timestamp makes build tools redo what depends on it."""
     with translate_write_errors(path):
         try:
-            with open(path, encoding="utf-8", errors="surrogateescape", newline="") as file:
-                text = file.read()
+            text = read_file(path).decode(errors="surrogateescape")
         except FileNotFoundError:  # the original was removed before it was copied
             return
         new_text = replace_paths(text, path_map, is_source_code=path.endswith(_SOURCE_SUFFIXES))
         if new_text != text:
             mode = stat.S_IMODE(os.stat(path).st_mode)
             os.chmod(path, mode | stat.S_IWUSR)
-            with open(path, "w", encoding="utf-8", errors="surrogateescape", newline="") as file:
-                file.write(new_text)
+            write_file(path, new_text.encode(errors="surrogateescape"))
             os.chmod(path, mode)
 
 

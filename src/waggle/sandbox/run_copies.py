@@ -20,7 +20,7 @@ from waggle.sandbox.relocation import MentionScanner, PathMap
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.spare_copies import SpareCopies
 from waggle.sandbox.symlinks import find_containing_worktree
-from waggle.utils.files import translate_write_errors
+from waggle.utils.files import read_file, translate_write_errors, write_file
 from waggle.worktree.run_dirs import PlainGit, Worktree, remove_run_dir
 
 LARGE_COPY_ENTRIES_MIN = 1000
@@ -142,10 +142,9 @@ class RunCopier:
             )
             if path and checkout and _is_plain_file(tree, git_file := f"{checkout}/.git"):
                 git.run(*setting, os.path.relpath(checkout, target + module))
-                with open(git_file, "wb") as file:
-                    file.write(
-                        os.fsencode(f"gitdir: {os.path.relpath(target + module, checkout)}\n")
-                    )
+                write_file(
+                    git_file, os.fsencode(f"gitdir: {os.path.relpath(target + module, checkout)}\n")
+                )
 
     @functools.cached_property
     def _active_environments(self) -> dict[str, str]:
@@ -216,8 +215,7 @@ def _remove_interrupted_copies(tree: Worktree) -> None:
     """Remove the copies of a killed race, which may be partial or still refer to the original."""
     path = os.path.join(tree.run_dir, _COPY_LIST)
     with translate_write_errors(path), contextlib.suppress(FileNotFoundError):  # a new run has none
-        with open(path, "rb") as file:
-            targets = file.read().split(b"\0")[:-1]
+        targets = read_file(path).split(b"\0")[:-1]
         for target in targets:
             remove_run_dir(os.path.join(tree.run_dir, os.fsdecode(target)))
         os.remove(path)

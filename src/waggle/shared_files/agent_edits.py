@@ -27,6 +27,7 @@ from waggle.state.file_saves import (
     list_candidate_file_edits,
 )
 from waggle.textmerge.merge import Text, merge_text
+from waggle.utils.files import write_file
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.spelling import StoredNames
 
@@ -71,8 +72,7 @@ def merge_edits_into_run(space: LocalSpace, worktree: Worktree, candidate: str) 
 
 def _write_text(full_path: str, text: str) -> None:
     os.makedirs(os.path.dirname(full_path), exist_ok=True)
-    with open(full_path, "w", encoding="utf-8", newline="") as file:
-        file.write(text)
+    write_file(full_path, text.encode())
 
 
 def _iter_candidate_edits(

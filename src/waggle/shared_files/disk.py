@@ -13,7 +13,7 @@ from waggle.shared_files import syscalls
 from waggle.shared_files.merged_text import TEXT_BYTES_MAX
 from waggle.state.file_saves import PATH_CHARS_MAX, PATH_PATTERN
 from waggle.textmerge.merge import Text
-from waggle.utils.files import fsync_descriptor
+from waggle.utils.files import fsync_descriptor, remove_if_present, write_file
 from waggle.utils.spelling import StoredNames, list_prefixes, respell_paths
 from waggle.utils.text import GENERATED_MARKER
 
@@ -173,13 +173,11 @@ def supports_atomic_exchange(directory: str) -> bool:
     test_paths = [os.path.join(directory, f"try-{os.getpid()}-{n}") for n in range(2)]
     try:
         for test_path in test_paths:
-            with open(test_path, "wb"):
-                pass
+            write_file(test_path, b"")
         return syscalls.exchange_files(*test_paths)
     finally:
         for test_path in test_paths:
-            with contextlib.suppress(FileNotFoundError):  # it could not be created
-                os.remove(test_path)
+            remove_if_present(test_path)
 
 
 def read_text_file(full_path: str) -> Text:

@@ -107,16 +107,14 @@ def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event
     finished, errors = threading.Event(), list[BaseException]()
 
     def read_changes() -> None:
-        notifier = create_notifier(TICK_S)
         try:
-            while not finished.is_set():
-                notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
-                synchronizer.reader.scan_for_changes(shared_paths)
-                notifier.wait()
+            with closing(create_notifier(TICK_S)) as notifier:
+                while not finished.is_set():
+                    notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
+                    synchronizer.reader.scan_for_changes(shared_paths)
+                    notifier.wait()
         except OSError as error:
             errors.append(error)
-        finally:
-            notifier.close()
 
     thread = threading.Thread(target=read_changes, name="waggle-read", daemon=True)
     thread.start()

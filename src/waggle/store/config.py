@@ -14,7 +14,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
-from waggle.utils.files import decode_text, write_private_file
+from waggle.utils.files import decode_text, read_file, write_private_file
 from waggle.utils.ids import is_replica_id, validate_space_name
 from waggle.utils.parsing import (
     InputLimitError,
@@ -186,8 +186,7 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
         return
     import tomlkit
 
-    with open(path, "rb") as file:
-        document = tomlkit.parse(decode_text(file.read()))
+    document = tomlkit.parse(decode_text(read_file(path)))
     try:
         _build_config({**document.unwrap(), **changes})
     except ValueError as error:

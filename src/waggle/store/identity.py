@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from waggle.errors import WaggleError
 from waggle.log.line import encode_body, validate_name
 from waggle.store.journal import Journal, PendingLine
-from waggle.utils.files import fsync_directory, write_private_file
+from waggle.utils.files import fsync_directory, list_dir_if_present, write_private_file
 from waggle.utils.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
 
 if TYPE_CHECKING:
@@ -232,8 +232,7 @@ def _save_damaged_line(store_dir: str, name: str, line: bytes) -> None:
 def list_damaged_files(store_dir: str) -> list[str]:
     """Return the files with remains of corrupt lines. They stay until the user removes them."""
     directory = os.path.join(store_dir, DAMAGED_DIR)
-    names = sorted(os.listdir(directory)) if os.path.isdir(directory) else []
-    return [os.path.join(directory, name) for name in names]
+    return [os.path.join(directory, name) for name in sorted(list_dir_if_present(directory))]
 
 
 def encode_reappended_body(entry_id: str, line: bytes) -> bytes:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from waggle.errors import WaggleError
 from waggle.log.sshsig import format_public_key
 from waggle.store.identity import derive_private_key, is_race_agent
-from waggle.utils.files import translate_write_errors, write_private_file
+from waggle.utils.files import read_file, translate_write_errors, write_private_file
 from waggle.utils.ids import is_hex
 from waggle.utils.sqlite import hold_lock
 
@@ -69,8 +69,7 @@ def ensure_public_key(
 
 def _read_public_key(path: str) -> str:
     """Read the public key that belongs to `path`, or raise FileNotFoundError."""
-    with open(f"{path}.pub", encoding="ascii") as file:
-        return file.read().strip()
+    return read_file(f"{path}.pub").decode().strip()
 
 
 def load_private_key(
@@ -150,8 +149,7 @@ def _load_unencrypted_key(path: str) -> Ed25519PrivateKey | None:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
     from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
-    with open(path, "rb") as file:
-        data = file.read()
+    data = read_file(path)
     seed = data.decode("ascii", "replace").strip()
     if is_hex(seed, 64):  # the format of older versions
         return derive_private_key(bytes.fromhex(seed))
@@ -181,8 +179,7 @@ def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey
             "the operator key has a passphrase, but there is no terminal to prompt for it",
             "Run this command in your own terminal; nothing was written.",
         )
-    with open(path, "rb") as file:
-        data = file.read()
+    data = read_file(path)
     for _ in range(PASSPHRASE_ATTEMPTS):
         try:
             key = load_ssh_private_key(data, prompt("Passphrase for the operator key: ").encode())

@@ -13,11 +13,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
-from waggle.utils.files import write_private_file
+from waggle.utils.files import read_file, write_private_file
 from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
@@ -32,23 +32,13 @@ DAEMON_LOCK_WAIT_MS = 500
 """How long a daemon waits for its lock, which `is_daemon_running` holds briefly."""
 _LOOPBACK = "127.0.0.1"
 _FILE_BYTES_MAX = 64
-_READ_ONLY = os.O_RDONLY | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_BINARY", 0)
 
 
 def wake_daemon(store_dir: str) -> None:
     """Wake the store's sync daemon if there is one. This never blocks or raises."""
-    try:
-        fd = os.open(os.path.join(store_dir, WAKEUP_FILE), _READ_ONLY)
-    except OSError:
-        return  # no reachable daemon; any that exists will poll eventually
-    try:
-        try:
-            address_line = os.read(fd, _FILE_BYTES_MAX)
-        finally:
-            os.close(fd)
-        _send_wakeup(address_line)
-    except (OSError, ValueError, OverflowError):
-        return  # the append is already durable, so a lost wake-up is harmless
+    # The append is already durable, and any daemon that misses the wake-up polls eventually.
+    with suppress(OSError, ValueError, OverflowError):
+        _send_wakeup(read_file(os.path.join(store_dir, WAKEUP_FILE)))
 
 
 def _send_wakeup(address_line: bytes) -> None:
@@ -99,11 +89,9 @@ class WakeupListener:
     def close(self) -> None:
         """Close the socket and delete the wake-up file unless another daemon has replaced it."""
         self.socket.close()
-        try:
-            if _read_small_file(self._path) == self._address_line:
+        with suppress(OSError):  # a leftover file only names a port that nobody listens on
+            if read_file(self._path) == self._address_line:
                 os.remove(self._path)
-        except OSError:
-            return  # a leftover file only names a port that nobody listens on
 
 
 @contextmanager
@@ -125,12 +113,13 @@ def hold_daemon_lock(store_dir: str) -> Iterator[None]:
         try:
             yield
         finally:
-            _remove_pid_file(path)
+            with suppress(OSError):  # harmless: the file is read only while the lock is held
+                os.remove(path)
 
 
 def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
     try:
-        holder = f"process {int(_read_small_file(path))}"
+        holder = f"process {int(read_file(path))}"
     except (OSError, ValueError):
         holder = "another process"  # it has just started and has not written its pid yet
     return WaggleError(
@@ -139,18 +128,6 @@ def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
         "All commands work while it is running. To run the daemon here instead, stop that "
         "process first.",
     )
-
-
-def _remove_pid_file(path: str) -> None:
-    try:
-        os.remove(path)
-    except OSError:
-        return  # harmless: the file is read only while the lock is held
-
-
-def _read_small_file(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read(_FILE_BYTES_MAX)
 
 
 def is_daemon_running(store_dir: str) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.errors import WaggleError
-from waggle.utils.files import write_private_file
+from waggle.utils.files import read_file, write_private_file
 from waggle.utils.sqlite import hold_lock
 
 _LOCK = "page"
@@ -37,8 +37,7 @@ def _remove_url_file(path: str) -> None:
 def get_running_web_url(store_dir: str) -> str | None:
     """Return the URL of the running web UI, or None. A leftover file is ignored."""
     try:
-        with open(os.path.join(store_dir, _FILE), encoding="ascii") as file:
-            url = file.read()
+        url = read_file(os.path.join(store_dir, _FILE)).decode()
         with hold_lock(store_dir, _LOCK, wait_ms=0):
             return None
     except FileNotFoundError:

@@ -13,7 +13,7 @@ from waggle.git.remote import Remote
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.ranking import candidates
 from waggle.store.unpushed import list_withheld_commits
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.files import read_cache_file, read_file, write_cache_file
 from waggle.utils.model import Model
 
 if TYPE_CHECKING:
@@ -58,8 +58,8 @@ def upload_candidate_content(
 
 def _may_use_lfs(common_dir: str) -> bool:
     """Return whether git-lfs has left its directory or its settings in the repository."""
-    with open(os.path.join(common_dir, "config"), "rb") as file:
-        return b"[lfs" in file.read() or os.path.isdir(os.path.join(common_dir, "lfs"))
+    config = read_file(os.path.join(common_dir, "config"))
+    return b"[lfs" in config or os.path.isdir(os.path.join(common_dir, "lfs"))
 
 
 def _upload_to_remote(

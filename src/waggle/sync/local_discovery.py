@@ -22,6 +22,7 @@ from contextlib import contextmanager
 from msgspec import Struct
 
 from waggle.errors import WaggleError
+from waggle.utils.files import remove_if_present, write_file
 from waggle.utils.sqlite import hold_lock
 
 PEERS_MAX = 256
@@ -47,8 +48,7 @@ class LocalEndpoints(Struct, frozen=True, kw_only=True):
     def announce(self) -> None:
         """Make this endpoint discoverable. The daemon must already be listening on it."""
         if self.port_file is not None:
-            with open(self.port_file, "w", encoding="ascii") as file:
-                file.write(self.endpoint.rpartition(":")[2])
+            write_file(self.port_file, self.endpoint.rpartition(":")[2].encode())
 
     def remove_port_file(self) -> None:
         """Remove the port file. Zenoh removes a Unix socket itself."""
@@ -177,8 +177,5 @@ def _find_free_port() -> int:
 
 
 def _remove_endpoint_files(path: str) -> None:
-    for name in (path, f"{path}.lock"):  # Zenoh keeps a lock file next to its socket
-        try:
-            os.unlink(name)
-        except FileNotFoundError:
-            continue  # already removed
+    remove_if_present(path)
+    remove_if_present(f"{path}.lock")  # Zenoh keeps a lock file next to its socket

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -153,13 +153,10 @@ class GitSyncScheduler:
                 heartbeat_interval_ms=DAEMON_INTERVAL_MS,
             )
             sync_report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
-            gossip = Gossip(space)
-            try:
+            with closing(Gossip(space)) as gossip:
                 return sync_report, gossip.encode_own_segments(
                     [segment.oid for segment in git_sync.committed]
                 )
-            finally:
-                gossip.close()
 
         try:
             track = "" if remote is None else remote.cache_key

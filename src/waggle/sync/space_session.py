@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, ExitStack
+from contextlib import AsyncExitStack, ExitStack, closing
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self, TypeAlias, TypeVar
 
@@ -354,13 +354,10 @@ class SpaceSession:
 
     async def _ingest_segments(self, node: str, segments: Sequence[bytes]) -> None:
         def ingest(space: LocalSpace) -> list[AddressedRequest]:
-            gossip = Gossip(space)
-            try:
+            with closing(Gossip(space)) as gossip:
                 requests = [
                     request for data in segments for request in gossip.receive_message(node, data)
                 ]
-            finally:
-                gossip.close()
             self.gossip.counters.update(gossip.counters)
             return requests
 

@@ -6,7 +6,6 @@ test cases have to run for a candidate's run to be valid.
 
 from __future__ import annotations
 
-import contextlib
 import os
 from collections.abc import Callable, Iterable
 
@@ -29,7 +28,7 @@ from waggle.testrunner.runner import (
     run_tests,
 )
 from waggle.testrunner.suite_run import CommandResult
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count
 
@@ -183,8 +182,7 @@ def load_current_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun
 
 def discard_baseline(space: LocalSpace, task: str) -> None:
     """Delete the stored baseline, so that it is run again after the tests have changed."""
-    with contextlib.suppress(FileNotFoundError):  # there was no baseline
-        os.remove(space.get_run_path(task, _BASELINE_FILE))
+    remove_if_present(space.get_run_path(task, _BASELINE_FILE))
 
 
 def load_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:

@@ -30,7 +30,12 @@ from waggle.testrunner.build_cache import BuildCache
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.setup_plans import SetupPlan, SetupPlanner
-from waggle.utils.files import list_dir_if_present, read_cache_file, write_cache_file
+from waggle.utils.files import (
+    list_dir_if_present,
+    read_cache_file,
+    remove_if_present,
+    write_cache_file,
+)
 from waggle.utils.process import read_last_lines
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -192,8 +197,7 @@ class EnvironmentCache:
     async def invalidate_environment(self, commit: str) -> None:
         """Make the next `prepare` set up from scratch. Running tests keep their environment."""
         key = await asyncio.to_thread(self.compute_key, commit)
-        with contextlib.suppress(FileNotFoundError):  # it was never set up
-            os.remove(self._get_record_path(key))
+        remove_if_present(self._get_record_path(key))
 
     def force_locked_installs(self, commit: str) -> bool:
         """Run locked installs from now on even if the user's checkout lists the same dependencies.

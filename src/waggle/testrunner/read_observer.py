@@ -18,6 +18,7 @@ from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, holds_i
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.reads import FileReads, has_source_suffix
+from waggle.utils.files import read_file
 from waggle.worktree.run_dirs import Worktree
 
 UNREAD_TIME_NS = 10**18
@@ -171,6 +172,5 @@ def _records_reads(directory: str) -> bool:
     with tempfile.NamedTemporaryFile(dir=directory, buffering=0) as control:
         control.write(b"control")
         os.utime(control.name, ns=(UNREAD_TIME_NS, os.stat(control.name).st_mtime_ns))
-        with open(control.name, "rb") as file:
-            file.read()
+        read_file(control.name)
         return os.stat(control.name).st_atime_ns != UNREAD_TIME_NS

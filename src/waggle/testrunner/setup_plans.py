@@ -28,6 +28,7 @@ from waggle.testrunner.ecosystems.packages.installers import LockedInstall, find
 from waggle.testrunner.ecosystems.packages.versions import is_in_range, list_changed_ranges
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.setup_inputs import SCRIPT_CHARS_MAX, SetupInputs, find_setup_inputs
+from waggle.utils.files import read_file
 
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
@@ -200,8 +201,7 @@ class SetupPlanner:
         try:
             if not os.path.isfile(full_path) or os.path.getsize(full_path) > FILE_BYTES_MAX:
                 return None
-            with open(full_path, "rb") as file:
-                return file.read()
+            return read_file(full_path)
         except OSError:  # unreadable, so use the committed version
             return None
 

@@ -18,6 +18,24 @@ from waggle.utils.parsing import decode_json
 T = TypeVar("T")
 
 
+def read_file(path: str) -> bytes:
+    """Return the content of `path`. Use `read_limited` for a file that may be huge."""
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def write_file(path: str, data: bytes) -> None:
+    """Write `data` to `path`, neither atomically nor durably."""
+    with open(path, "wb") as file:
+        file.write(data)
+
+
+def remove_if_present(path: str) -> None:
+    """Remove the file or symlink at `path`, if there is one."""
+    with suppress(FileNotFoundError):  # there is nothing to remove
+        os.remove(path)
+
+
 @contextmanager
 def translate_write_errors(path: str) -> Iterator[None]:
     """Convert an OSError raised while writing `path` into an `environment` error."""
@@ -53,8 +71,7 @@ def open_atomic_write(path: str) -> Iterator[BinaryIO]:
                 os.chmod(temp_path, os.stat(path).st_mode & 0o7777)
             os.replace(temp_path, path)
         except BaseException:
-            with suppress(FileNotFoundError):  # it was never created
-                os.remove(temp_path)
+            remove_if_present(temp_path)
             raise
 
 
@@ -93,8 +110,7 @@ def write_cache_file(path: str, data: bytes) -> None:
     temp_path = f"{path}.{os.getpid()}.new"
     try:
         os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(temp_path, "wb") as file:
-            file.write(data)
+        write_file(temp_path, data)
         os.replace(temp_path, path)
     except OSError:
         return  # for example a full disk; readers cope with a missing file
@@ -103,8 +119,7 @@ def write_cache_file(path: str, data: bytes) -> None:
 def read_cache_file(path: str, value_type: type[T]) -> T | None:
     """Decode a JSON cache file, or return None if it is missing or malformed."""
     try:
-        with open(path, "rb") as file:
-            return decode_json(file.read(), value_type)
+        return decode_json(read_file(path), value_type)
     except (OSError, msgspec.DecodeError):
         return None  # truncated or from another version; the caller recreates it
 

@@ -17,7 +17,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git, GitFailedError
-from waggle.utils.files import iter_parent_dirs
+from waggle.utils.files import iter_parent_dirs, write_file
 from waggle.utils.spelling import detect_fold
 from waggle.utils.text import shorten_id
 from waggle.worktree import commits, lfs
@@ -347,8 +347,7 @@ class _ApplyPlanner:
             text = merge_three_way(self.git, full_path, old, new, self.conflict_labels)
             self.conflicts += [file_change.path] if text is not None else []
         if text is not None:
-            with open(new, "wb") as file:
-                file.write(text)
+            write_file(new, text)
             if file_change.mode == file_change.old_mode:
                 shutil.copymode(full_path, new)
         return text is not None

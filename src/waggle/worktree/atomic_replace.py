@@ -15,6 +15,7 @@ import shutil
 from collections.abc import Collection, Iterator, Mapping
 
 from waggle.errors import WaggleError
+from waggle.utils.files import remove_if_present
 from waggle.utils.spelling import respell_paths
 
 NO_FILE = ""
@@ -101,8 +102,7 @@ def _replace_or_delete(
         os.makedirs(os.path.dirname(target), exist_ok=True)
         _move_atomically(source, target)
         return
-    with contextlib.suppress(FileNotFoundError):  # it did not exist
-        os.remove(target)
+    remove_if_present(target)
     _remove_empty_parents(repo_root, path, kept_dirs)
 
 
@@ -126,8 +126,7 @@ def _move_atomically(source: str, target: str) -> None:
             shutil.copy2(source, temp_path, follow_symlinks=False)
             os.replace(temp_path, target)
         finally:
-            with contextlib.suppress(FileNotFoundError):  # it was renamed into place
-                os.remove(temp_path)
+            remove_if_present(temp_path)
 
 
 def _roll_back(

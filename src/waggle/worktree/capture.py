@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from waggle.clients import CLIENTS
 from waggle.git.locate import Repository, find_repository
 from waggle.git.subprocess_git import Git
+from waggle.utils.files import write_file
 from waggle.worktree import lfs, nested_repos
 from waggle.worktree.commits import list_file_changes, to_display_path
 from waggle.worktree.index_spelling import stage_spelling_changes
@@ -51,8 +52,7 @@ def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None =
         with contextlib.suppress(FileNotFoundError):  # nothing was ever staged
             shutil.copy2(index, scratch.index)  # git also uses the index's timestamp
         if run is None:
-            with open(scratch.excludes, "wb") as file:
-                file.write(read_global_excludes(read_git_config(repository)))
+            write_file(scratch.excludes, read_global_excludes(read_git_config(repository)))
         else:
             shutil.copyfile(run.excludes, scratch.excludes)
         return capture_tree(repository, scratch, repository.work_tree, trust_index=run is None)

@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
+from waggle.utils.files import read_file
 from waggle.worktree.capture import EXCLUDE_TOOL_ARTIFACTS
 from waggle.worktree.commits import to_display_path
 
@@ -42,8 +43,7 @@ def _hash_files(paths: Iterable[str]) -> str:
     for path in paths:
         hasher.update(path.encode(errors="surrogateescape"))
         if os.path.isfile(path):
-            with open(path, "rb") as file:
-                hasher.update(file.read())
+            hasher.update(read_file(path))
     return hasher.hexdigest()
 
 
@@ -93,8 +93,7 @@ def take_snapshot(repository: Repository) -> RepositorySnapshot:
     ]
     hook_dirs = os.walk(os.path.join(repository.common_dir, "hooks"))
     hooks = [os.path.join(directory, name) for directory, _, names in hook_dirs for name in names]
-    with open(os.path.join(repository.git_dir, "HEAD"), "rb") as file:
-        head = file.read().decode(errors="replace").strip()
+    head = read_file(os.path.join(repository.git_dir, "HEAD")).decode(errors="replace").strip()
     return RepositorySnapshot(
         refs=refs,
         head=head,

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from waggle.git.locate import Repository
+from waggle.utils.files import remove_if_present
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import TreeGit, Worktree
 
@@ -52,8 +53,7 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
         run_dirs.remove_run_dir(backup_dir)
         return
     tree = Worktree(run_dir=directory, base=base)
-    with contextlib.suppress(FileNotFoundError):  # no index was written yet
-        os.remove(tree.index)
+    remove_if_present(tree.index)
     TreeGit(repository, tree).run("read-tree", "--reset", base)
     os.rename(tree.index, tree.initial_index_path)
 

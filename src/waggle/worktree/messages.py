@@ -14,6 +14,7 @@ import zlib
 from collections.abc import Iterator
 
 from waggle.git.locate import Repository
+from waggle.utils.files import write_file
 from waggle.worktree import agent_home
 from waggle.worktree.commits import NEUTRAL_AUTHOR, open_common_git
 from waggle.worktree.run_dirs import Worktree
@@ -130,5 +131,4 @@ def _copy_packs(tree: Worktree, destination: str) -> None:
                 or b""
             )
             bytes_left -= len(data)
-            with open(os.path.join(destination, name), "wb") as file:
-                file.write(data)
+            write_file(os.path.join(destination, name), data)

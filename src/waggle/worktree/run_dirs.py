@@ -29,6 +29,7 @@ from msgspec import Struct, field
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import ZERO_OID, Git, GitFailedError
+from waggle.utils.files import read_file, remove_if_present, write_file
 from waggle.utils.spelling import ignores_case
 from waggle.worktree import lfs
 from waggle.worktree.commits import open_common_git, to_display_path
@@ -149,10 +150,7 @@ class PlainGit(TreeGit):
             "info/attributes": "* -text -ident -filter -working-tree-encoding\n",
         }
         for name, text in files.items():
-            with open(
-                os.path.join(self.git_dir, name), "w", encoding="utf-8", errors="surrogateescape"
-            ) as file:
-                file.write(text)
+            write_file(os.path.join(self.git_dir, name), text.encode(errors="surrogateescape"))
         for name in ("info/sparse-checkout", "info/exclude"):
             for git_dir in (repository.common_dir, repository.git_dir):
                 if os.path.exists(os.path.join(git_dir, name)):
@@ -185,8 +183,7 @@ def create_worktree(
         shutil.copyfile(lower.excludes, worktree.excludes)
         shutil.copyfile(lower.index, worktree.index)
     else:
-        with open(worktree.excludes, "wb") as file:
-            file.write(read_global_excludes(settings))
+        write_file(worktree.excludes, read_global_excludes(settings))
     git = TreeGit(repository, worktree)
     if lower is not None:
         _check_out_overlay_differences(repository, worktree, lower)
@@ -220,8 +217,7 @@ def reset_index(tree: Worktree) -> None:
 
     An interrupted capture can leave the index locked or ahead of the last checkpoint.
     """
-    with contextlib.suppress(FileNotFoundError):  # it was not locked
-        os.remove(f"{tree.index}.lock")
+    remove_if_present(f"{tree.index}.lock")
     shutil.copy2(tree.initial_index_path, tree.index)
 
 
@@ -237,8 +233,7 @@ def read_global_excludes(settings: dict[str, str]) -> bytes:
     config_home = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
     path = settings.get("core.excludesfile") or os.path.join(config_home, "git", "ignore")
     try:
-        with open(os.path.expanduser(path), "rb") as file:
-            return file.read() + b"\n"
+        return read_file(os.path.expanduser(path)) + b"\n"
     except OSError:  # git also ignores an unreadable file
         return b""
 
@@ -275,8 +270,7 @@ def _create_run_repository(
         ),
     }
     for path, text in files.items():
-        with open(path, "w", encoding="utf-8", errors="surrogateescape") as file:
-            file.write(text)
+        write_file(path, text.encode(errors="surrogateescape"))
     for name in ("shallow", "info/exclude"):
         user_path = os.path.join(repository.common_dir, name)
         if os.path.exists(user_path):

@@ -21,7 +21,7 @@ from msgspec import Struct, field
 from waggle.errors import WaggleError
 from waggle.git.locate import STORE_DIR, Repository
 from waggle.git.subprocess_git import Git
-from waggle.utils.files import iter_parent_dirs, write_private_file
+from waggle.utils.files import iter_parent_dirs, read_file, write_file, write_private_file
 from waggle.utils.parsing import decode_json
 from waggle.utils.spelling import StoredNames
 from waggle.utils.sqlite import hold_lock
@@ -155,8 +155,7 @@ def _write_record(record_dir: str, record: AppliedRecord) -> None:
 
 
 def read_record(record_dir: str) -> AppliedRecord:
-    with open(os.path.join(record_dir, _RECORD_FILE), "rb") as file:
-        return decode_json(file.read(), AppliedRecord)
+    return decode_json(read_file(os.path.join(record_dir, _RECORD_FILE)), AppliedRecord)
 
 
 def record_task_done_entry(record_dir: str, entry: str) -> None:
@@ -245,8 +244,7 @@ def _revert_in_edited_files(
         if text is not None:
             merged[path] = f"{after}.edited"
             shutil.copy(full_path, merged[path])
-            with open(merged[path], "wb") as file:
-                file.write(text)
+            write_file(merged[path], text)
     return merged
 
 
@@ -487,8 +485,7 @@ class _ChangeHistory:
         text = merge_three_way(
             self.git, version_path, after, os.path.join(self.record_dir, "before", str(number))
         )
-        with open(version_path, "rb") as file:
-            return text is not None and text != file.read()
+        return text is not None and text != read_file(version_path)
 
 
 def parse_nul_separated_paths(raw: bytes) -> set[str]:

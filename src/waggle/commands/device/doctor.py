@@ -12,6 +12,7 @@ import os
 import shutil
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing
 from typing import Annotated
 
 import msgspec
@@ -75,13 +76,10 @@ def run_checks(
     repository: Repository, environ: Mapping[str, str], runtime: Runtime
 ) -> list[Diagnosis]:
     """Run all applicable checks and return their findings. Problems are never raised."""
-    device = DeviceState(repository, environ, runtime)
-    try:
+    with closing(DeviceState(repository, environ, runtime)) as device:
         return [
             finding for check in _select_checks(device) for finding in _run_check(device, check)
         ]
-    finally:
-        device.close()
 
 
 _DeviceCheck = Callable[[DeviceState], Diagnoses]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Annotated
 
 import psutil
@@ -83,29 +84,25 @@ def initialize_store(
         os.makedirs(store_dir, exist_ok=True)
         if (shared_mode := read_shared_mode(objects.git)) is not None:
             share_store_for_reading(shared_mode, store_dir)
-    journal = Journal(store_dir)
-    try:
-        with hold_lock(store_dir, "seal"):
-            journal.reload_replica()
-            owner = identity.load_current_identity(store_dir, journal)
-            created = owner is None
-            if owner is None:
-                committed = {
-                    name: collect_diverged_entries(objects, journal, name)
-                    for name in journal.list_spaces()
-                }
-                owner = identity.rotate_identity(
-                    store_dir, journal, runtime.entropy, runtime.now_ms(), committed
-                )
-            settings = config.load_config(store_dir)
-            all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
-            path = os.path.join(store_dir, config.CONFIG_FILE)
-            if all_operators != settings.operators or not os.path.exists(path):
-                config.update_config(store_dir, operators=all_operators)
-            public_key = owner.get_private_key().public_key().public_bytes_raw()
-            add_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
-    finally:
-        journal.close()
+    with closing(Journal(store_dir)) as journal, hold_lock(store_dir, "seal"):
+        journal.reload_replica()
+        owner = identity.load_current_identity(store_dir, journal)
+        created = owner is None
+        if owner is None:
+            committed = {
+                name: collect_diverged_entries(objects, journal, name)
+                for name in journal.list_spaces()
+            }
+            owner = identity.rotate_identity(
+                store_dir, journal, runtime.entropy, runtime.now_ms(), committed
+            )
+        settings = config.load_config(store_dir)
+        all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
+        path = os.path.join(store_dir, config.CONFIG_FILE)
+        if all_operators != settings.operators or not os.path.exists(path):
+            config.update_config(store_dir, operators=all_operators)
+        public_key = owner.get_private_key().public_key().public_bytes_raw()
+        add_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
     return owner, created
 
 

@@ -11,7 +11,7 @@ from waggle.git.subprocess_git import Git
 from waggle.onboarding import claude_memory
 from waggle.onboarding.managed_blocks import UnsafeEditError
 from waggle.textmerge.merge import merge_text
-from waggle.utils.files import open_atomic_write
+from waggle.utils.files import open_atomic_write, read_file
 
 
 def require_compatible_settings(context: Context) -> None:
@@ -77,12 +77,10 @@ def _move_files(source: str, target: str) -> None:
 
 
 def _move_or_merge_file(path: str, destination: str) -> None:
-    with open(path, "rb") as file:
-        data = file.read()
+    data = read_file(path)
     os.makedirs(os.path.dirname(destination), exist_ok=True)
     if os.path.exists(destination):
-        with open(destination, "rb") as file:
-            existing = file.read()
+        existing = read_file(destination)
         try:
             data = (merge_text(None, existing.decode(), data.decode()) or "").encode()
         except UnicodeDecodeError:  # Binary files cannot be merged, so both stay.

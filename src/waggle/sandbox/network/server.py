@@ -11,6 +11,7 @@ from collections.abc import Coroutine
 
 from waggle.sandbox.network import proxy
 from waggle.sandbox.network.connector import Connector
+from waggle.utils.files import remove_if_present
 
 CONNECTIONS_MAX = 256
 """The most connections that one program has through the proxy. Further ones wait."""
@@ -54,14 +55,14 @@ class ProxyServer:
 
         The one on `proxy_port` is the proxy. Each other one leads to the same port of this machine.
         """
-        _remove_socket_file(path)  # a killed race may have left it
+        remove_if_present(path)  # a killed race may have left it
         listener = self._own(socket.socket(socket.AF_UNIX))
         directory_fd = os.open(os.path.dirname(path), os.O_RDONLY)
         try:  # a socket's path has at most 107 bytes, and a run's directory may be longer
             listener.bind(f"/proc/self/fd/{directory_fd}/{os.path.basename(path)}")
         finally:
             os.close(directory_fd)
-        self._resources.callback(_remove_socket_file, path)
+        self._resources.callback(remove_if_present, path)
         listener.listen()
         self._loop.call_soon_threadsafe(self._spawn, self._accept_handover(listener, proxy_port))
 
@@ -134,8 +135,3 @@ class ProxyServer:
                         await proxy.serve_local_port(stream, self._connector, local_port)
         finally:
             self._slots.release()
-
-
-def _remove_socket_file(path: str) -> None:
-    with contextlib.suppress(FileNotFoundError):  # usually only closing finds one
-        os.remove(path)

@@ -37,6 +37,7 @@ from waggle.utils.files import (
     fsync_paths,
     read_cache_file,
     translate_write_errors,
+    write_file,
     write_private_file,
 )
 from waggle.utils.text import sanitize_line
@@ -242,8 +243,7 @@ def _create_service_dir(runs_dir: str, files: Mapping[str, bytes]) -> str:
     contents[os.path.join(directory, "compose.yaml")] = b"services: {}\n"
     for path, data in contents.items():
         os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(path, "wb") as file:
-            file.write(data)
+        write_file(path, data)
         os.chmod(path, 0o755 if data.startswith(b"#!") else 0o644)
     fsync_paths({runs_dir, *contents, *map(os.path.dirname, contents)})
     return directory

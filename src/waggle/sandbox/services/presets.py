@@ -19,7 +19,7 @@ from waggle.sandbox.base import SCRIPT_PYTHON
 from waggle.sandbox.cloning import copy_path
 from waggle.sandbox.service_spec import Service, ServiceError
 from waggle.sandbox.services import unprivileged
-from waggle.utils.files import fsync_paths, translate_write_errors
+from waggle.utils.files import fsync_paths, translate_write_errors, write_file
 from waggle.utils.process import run_process
 
 INITDB_TIMEOUT_S = 300.0
@@ -109,8 +109,9 @@ def _prepare_postgres(program: str, instance: Instance) -> Server:
         roles = _list_roles(instance.service)
         statements = [f"ALTER ROLE \"{role}\" PASSWORD '{instance.password}'" for role in roles]
         _run_sql(program, instance.name, instance.directory, statements)
-        with open(os.path.join(instance.directory, "pg_hba.conf"), "w", encoding="ascii") as file:
-            file.write("host all all 127.0.0.1/32 md5\n")
+        write_file(
+            os.path.join(instance.directory, "pg_hba.conf"), b"host all all 127.0.0.1/32 md5\n"
+        )
     settings = (
         *_POSTGRES_SETTINGS,
         f"listen_addresses=127.0.0.1{',::1' if instance.is_private else ''}",

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.testrunner.results import TestOutcome
+from waggle.utils.files import read_file, write_file
 from waggle.utils.parsing import (
     InputLimitError,
     read_limited,
@@ -113,8 +114,7 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
         target = os.path.join(self._find_visible_layer(path), path)
         if os.path.realpath(target) != target or not os.path.isfile(target):
             return None
-        with open(target, encoding="utf-8", errors="surrogateescape", newline="") as file:
-            return file.read()
+        return read_file(target).decode(errors="surrogateescape")
 
     def write_text(self, path: str, text: str) -> None:
         """Write a file in the checkout if its directory exists and no symbolic link is involved."""
@@ -126,10 +126,7 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
         if os.path.realpath(visible_dir) == visible_dir and os.path.isdir(visible_dir):
             os.makedirs(os.path.dirname(target), exist_ok=True)  # it may exist only in lower_dir
             if os.path.realpath(target) == target:
-                with open(
-                    target, "w", encoding="utf-8", errors="surrogateescape", newline=""
-                ) as file:
-                    file.write(text)
+                write_file(target, text.encode(errors="surrogateescape"))
 
     def _find_visible_layer(self, path: str) -> str:
         """Return the checkout layer whose file or directory is visible at `path`."""
@@ -155,8 +152,7 @@ class ReporterEnv(Struct, frozen=True, kw_only=True):
 
     def write_to_report_dir(self, name: str, text: str) -> str:
         """Write a file in the report directory. Return its sandbox path."""
-        with open(os.path.join(self.report_dir, name), "wb") as file:
-            file.write(text.encode(errors="replace"))
+        write_file(os.path.join(self.report_dir, name), text.encode(errors="replace"))
         return os.path.join(self.sandbox_report_dir, name)
 
     def install_wrapper(self, environ: Mapping[str, str], wrapper: str, *programs: str) -> None:

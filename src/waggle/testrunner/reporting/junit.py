@@ -28,6 +28,7 @@ from waggle.testrunner.ecosystems.reporter_env import (
 )
 from waggle.testrunner.reporting import tap
 from waggle.testrunner.results import TestOutcome
+from waggle.utils.files import write_file
 from waggle.utils.globs import filter_matching_paths
 from waggle.utils.parsing import (
     NESTING_MAX,
@@ -55,8 +56,7 @@ _OTHER_ENCODING = re.compile(
 
 
 def write_start_marker(reporter_env: ReporterEnv) -> None:
-    with open(os.path.join(reporter_env.report_dir, _START_MARKER), "wb"):
-        pass
+    write_file(os.path.join(reporter_env.report_dir, _START_MARKER), b"")
 
 
 def read_reports(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:

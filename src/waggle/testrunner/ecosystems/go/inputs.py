@@ -17,6 +17,7 @@ from waggle.testrunner.ecosystems.calls import (
     add_variants,
 )
 from waggle.testrunner.ecosystems.literals import CaseTable, Tokens
+from waggle.utils.files import write_file
 
 _LITERAL_NAMES = frozenset(
     {"true", "false", "nil", "string", "bool", "byte", "rune", "int", "int8", "int16", "int32",
@@ -111,8 +112,7 @@ def _write_probe(
         calls="\n".join(rows),
         seconds=CALL_TIMEOUT_S,
     )
-    with open(os.path.join(directory, f"{marker}_test.go"), "w", encoding="utf-8") as file:
-        file.write(text)
+    write_file(os.path.join(directory, f"{marker}_test.go"), text.encode())
     go_test = f"go test -count=1 -vet=off -gcflags=-e -v -run '^Test_{marker}$'"
     return f"{go_test} {shlex.quote(f'./{location}')}"
 

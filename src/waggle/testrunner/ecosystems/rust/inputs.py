@@ -16,6 +16,7 @@ from waggle.testrunner.ecosystems.calls import (
     TestCall,
     add_variants,
 )
+from waggle.utils.files import write_file
 
 _LITERAL_NAMES = frozenset(
     {"true", "false", "None", "Some", "vec", "String", "from", ".", "::", "to_string",
@@ -75,10 +76,7 @@ def _write_probe(
     location = next(iter(calls.values())).location
     rows = [f'        ({index}, || format!("{{:?}}", {call})),' for index, call in calls.items()]
     text = _PROBE_TEMPLATE.format(calls="\n".join(rows), mark=marker, seconds=CALL_TIMEOUT_S)
-    with open(
-        os.path.join(checkout_dir, dirname(location), f"{marker}.rs"), "w", encoding="utf-8"
-    ) as file:
-        file.write(text)
+    write_file(os.path.join(checkout_dir, dirname(location), f"{marker}.rs"), text.encode())
     with open(os.path.join(checkout_dir, location), "r+", encoding="utf-8") as file:
         if f"mod {marker};" not in file.read():
             file.write(
