@@ -6,16 +6,14 @@ Lower layers write their messages for the command line, which most users use.
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from keyword import iskeyword
 
-from waggle.cli.click_app import try_parse_command
+from waggle.cli.click_app import try_parse_command_line
 from waggle.commands.operation import AnyOperation
 from waggle.commands.parameters import (
     Parameter,
-    ParsedCommand,
     list_parameters,
     list_request_parameters,
 )
@@ -61,7 +59,7 @@ def _rewrite_cli_syntax_as_python(text: str, parameters: list[Parameter]) -> str
     # A bare option belongs to the failed command or to a command that the text mentions.
     mentioned = [
         list_request_parameters(parsed.operation)
-        for parsed in map(_parse_command, parts[1::2])
+        for parsed in map(try_parse_command_line, parts[1::2])
         if parsed
     ]
     flags = {
@@ -91,7 +89,7 @@ def format_python_call(command: str) -> str:
 
     `waggle vote 8c1d22aa --up` becomes `space.vote('8c1d22aa', up=True)`.
     """
-    parsed = _parse_command(command)
+    parsed = try_parse_command_line(command)
     if parsed is None or (
         parsed.operation.name in NON_METHOD_COMMANDS
         and parsed.operation.name not in _MODULE_FUNCTIONS
@@ -115,13 +113,6 @@ def format_python_call(command: str) -> str:
         return "waggle.open(init=True)"
     method = "space." + ".".join(map(to_python_name, name.split()))
     return f"{_MODULE_FUNCTIONS.get(name, method)}({', '.join(arguments)})"
-
-
-def _parse_command(command: str) -> ParsedCommand | None:
-    try:
-        return try_parse_command(shlex.split(command)[1:])
-    except ValueError:  # an unclosed quote
-        return None
 
 
 def _format_argument(operation: str, parameter: Parameter, value: object) -> str:

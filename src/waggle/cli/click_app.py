@@ -421,3 +421,13 @@ def try_parse_command(arguments: Sequence[str]) -> ParsedCommand | None:
             return parsed
     except click.UsageError:
         return None  # the caller keeps the line as it is, and running it reports the error
+
+
+def try_parse_command_line(command: str) -> ParsedCommand | None:
+    """Parse the text of a `waggle` command like `try_parse_command`."""
+    import shlex  # imported lazily: every command loads this module
+
+    try:
+        return try_parse_command(shlex.split(command)[1:])
+    except ValueError:  # an unclosed quote
+        return None

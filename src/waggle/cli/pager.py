@@ -12,6 +12,7 @@ import subprocess
 from collections.abc import Iterable, Iterator
 
 from waggle.system import print_line
+from waggle.utils.process import use_signal_handler
 
 _DIFF_COLORS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}
 """Git's color slots for a diff, with git's default colors."""
@@ -29,12 +30,11 @@ def page_diff(rows: Iterable[str]) -> None:
         return
     # Like git, treat the pager setting as a shell command.
     environ = {"LESS": "FRX", "LV": "-c", **os.environ}
-    with subprocess.Popen(["sh", "-c", pager], stdin=subprocess.PIPE, env=environ) as process:
-        previous_handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the pager handles Ctrl-C
-        try:
-            process.communicate("".join(f"{row}\n" for row in rows).encode(errors="replace"))
-        finally:
-            signal.signal(signal.SIGINT, previous_handler)
+    with (
+        subprocess.Popen(["sh", "-c", pager], stdin=subprocess.PIPE, env=environ) as process,
+        use_signal_handler([signal.SIGINT], lambda *_: None),  # the pager handles Ctrl-C
+    ):
+        process.communicate("".join(f"{row}\n" for row in rows).encode(errors="replace"))
 
 
 def _read_git_setting(*arguments: str) -> str:

@@ -23,6 +23,7 @@ from hashlib import sha1
 from typing import TYPE_CHECKING, cast
 
 from waggle.errors import WaggleError
+from waggle.git.pack import compute_object_id
 from waggle.git.permissions import (
     SharedMode,
     read_shared_mode,
@@ -193,8 +194,7 @@ class Objects(Repo):
 
     def write_object(self, kind: ObjectType, data: bytes) -> str:
         """Write an object and return its id. Raise `environment` if the write fails."""
-        header = b"%b %d\0" % (kind.encode(), len(data))
-        oid = sha1(header + data, usedforsecurity=False).hexdigest()
+        oid = compute_object_id(kind, data)
         for attempts_left in reversed(range(_WRITE_ATTEMPTS)):
             try:
                 if self._has_intact_object(oid, data):

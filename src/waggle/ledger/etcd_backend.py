@@ -95,7 +95,7 @@ class EtcdLedger(Ledger):
         )
         prefix_length = len(self._build_storage_key(""))
         return {
-            _decode_base64(pair["key"])[prefix_length:].decode(): _decode_base64(
+            base64.b64decode(pair["key"])[prefix_length:].decode(): base64.b64decode(
                 pair.get("value", "")
             )
             for pair in pairs
@@ -148,7 +148,7 @@ class EtcdLedger(Ledger):
             return True, None, None, was_retried
         ranges = [item["response_range"].get("kvs", ()) for item in response["responses"]]
         current, status = (
-            _decode_base64(kvs[0].get("value", "")) if kvs else None for kvs in ranges
+            base64.b64decode(kvs[0].get("value", "")) if kvs else None for kvs in ranges
         )
         return False, current, status, was_retried
 
@@ -206,7 +206,7 @@ class EtcdLedger(Ledger):
         pairs = self._send_request_with_failover(
             "kv/range", {"key": self._status_key}, "unreachable"
         )[0].get("kvs", ())
-        return _decode_base64(pairs[0]["value"]) if pairs else None
+        return base64.b64decode(pairs[0]["value"]) if pairs else None
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
         """Raise `usage`, because no device keeps a copy of an etcd ledger."""
@@ -321,7 +321,3 @@ def _build_value_condition(name: str, value: bytes | None) -> dict[str, str]:
 
 def _encode_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
-
-
-def _decode_base64(text: str) -> bytes:
-    return base64.b64decode(text)

@@ -11,6 +11,7 @@ directions.
 
 from __future__ import annotations
 
+from functools import reduce
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -76,9 +77,7 @@ def verify_proof(log: LogKey, proof: ForkProof) -> None:
             raise ValueError("it belongs to another log")
         if side.lines is None:
             continue
-        chain_hash = side.id
-        for line in side.lines:
-            chain_hash = compute_next_hash(chain_hash, line)
+        chain_hash = reduce(compute_next_hash, side.lines, side.id)
         if (proof.seq + len(side.lines), chain_hash) != (side.head.seq, side.head.hash):
             raise ValueError("its lines do not lead to the signed head")
 

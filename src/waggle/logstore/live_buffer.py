@@ -25,7 +25,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.log.chain import Head, Link, parse_lines_until_invalid
 from waggle.log.entry import Id
-from waggle.store.journal import Journal
+from waggle.store.journal import Journal, Tip
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.utils.sqlite import (
     DamagedFileError,
@@ -37,7 +37,7 @@ from waggle.utils.sqlite import (
 
 if TYPE_CHECKING:
     from waggle.log.signed_lines import SignedHead, SignedLines
-    from waggle.logstore.tips import LogKey, Tip
+    from waggle.logstore.tips import LogKey
 
 LIVE_BUFFER_DIR = "heard"
 MESSAGE_BYTES_MAX = SEGMENT_BYTES_MAX

@@ -38,8 +38,8 @@ from waggle.logstore.log_state import (
     raise_if_forked,
 )
 from waggle.logstore.segments import SegmentReader
-from waggle.logstore.tips import LogKey, Tip
-from waggle.store.journal import Journal
+from waggle.logstore.tips import LogKey
+from waggle.store.journal import Journal, Tip
 
 BUFFERED_LINES_MAX = 65_536
 """The most lines of one log that are buffered ahead of git. Further lines arrive through git."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Sequence
+from itertools import accumulate
 
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.chain import Head
@@ -16,7 +17,8 @@ from waggle.logstore import live_buffer
 from waggle.logstore.fork_proofs import ForkProof, ForkSide
 from waggle.logstore.live_buffer import LineRange
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
-from waggle.logstore.tips import LogKey, Tip
+from waggle.logstore.tips import LogKey
+from waggle.store.journal import Tip
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash
 
 LOOKBACK_SEGMENTS = 64
@@ -143,11 +145,7 @@ class LogState:
 
 def compute_chain_ids(previous_id: str, lines: Sequence[bytes]) -> list[str]:
     """Return the chain hash at each of `lines`, starting after `previous_id`."""
-    chain_ids = []
-    for line in lines:
-        previous_id = compute_next_hash(previous_id, line)
-        chain_ids.append(previous_id)
-    return chain_ids
+    return list(accumulate(lines, compute_next_hash, initial=previous_id))[1:]
 
 
 def find_segment_at_seq(

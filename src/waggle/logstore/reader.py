@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -116,9 +116,10 @@ class LogReader:
             yield from self._read_own_log(replica, after)
             return
         head = after
-        for links in self._read_committed(replica, oid, after) if oid else ():
-            yield links
-            head = get_head_after(links)
+        if oid and after.seq < self._get_tip(replica)[1]:
+            for links in self._iter_segment_links(replica, oid, after):
+                yield links
+                head = get_head_after(links)
         while links := self.live_buffer.read_links(replica, head, READ_BATCH_ENTRIES):
             yield links
             if len(links) < READ_BATCH_ENTRIES:
@@ -128,11 +129,6 @@ class LogReader:
         tips = self.journal.get_tips(self.space, replica)
         if len(tips) == 1 and tips[0][0] != oid and tips[0][1] > head.seq:
             yield from self.read_batches(replica, tips[0][0], head)
-
-    def _read_committed(self, replica: str, oid: str, after: Head) -> Iterable[list[Link]]:
-        """Return batches of another replica's entries from `after` to the segment `oid`."""
-        _, committed_seq, _ = self._get_tip(replica)
-        return self._iter_segment_links(replica, oid, after) if after.seq < committed_seq else ()
 
     def _read_own_log(self, replica: str, after: Head) -> Iterator[list[Link]]:
         """Yield batches of the entries that follow `after` in this replica's log.

@@ -96,7 +96,7 @@ class SegmentReader:
 
     def get_parents(self, oid: str) -> list[str]:
         """Return all parents of a commit, or raise MissingObjectError."""
-        return _parse_header_parents(self.objects.read_bytes(oid).partition(b"\n\n")[0])
+        return parse_commit_parents(self.objects.read_bytes(oid))
 
     def get_last_timestamp(self, oid: str) -> int:
         """Return the timestamp of a verified segment's last entry, or 0 if it is unreadable."""
@@ -130,15 +130,14 @@ class SegmentReader:
         while commit_id is not None:
             try:
                 commit = self.objects.read_bytes(commit_id, SEGMENT_OBJECT_BYTES_MAX)
-                header, _, text = commit.partition(b"\n\n")
-                statement = parse_segment_message(text.decode())
+                statement = parse_segment_message(commit.partition(b"\n\n")[2].decode())
             except ValueError as error:
                 raise InvalidSegmentError(f"log segment {commit_id[:12]}: {error}") from error
             if not 0 < statement.first <= statement.last < next_first_seq:
                 raise InvalidSegmentError(f"log segment {commit_id[:12]}: out of order")
             next_first_seq = statement.first
             yield commit_id, statement
-            parents = _parse_header_parents(header) if statement.first > 1 else []
+            parents = parse_commit_parents(commit) if statement.first > 1 else []
             commit_id = parents[0] if parents else None
 
     def read_links(
@@ -232,10 +231,7 @@ def _verify_commit_signature(commit: bytes) -> bytes:
 
 def parse_commit_parents(commit: bytes) -> list[str]:
     """Return the parent ids of a raw commit."""
-    return _parse_header_parents(commit.partition(b"\n\n")[0])
-
-
-def _parse_header_parents(header: bytes) -> list[str]:
+    header = commit.partition(b"\n\n")[0]
     return [row[7:].decode() for row in header.split(b"\n") if row.startswith(b"parent ")]
 
 
@@ -244,14 +240,7 @@ def _skip_known_lines(segment: Segment, head: Head) -> tuple[SegmentStatement, l
     first = segment.statement.first
     if first > head.seq:
         return segment.statement, segment.lines
-    original = segment.statement
-    remainder = SegmentStatement(
-        space=original.space,
-        replica=original.replica,
-        first=head.seq + 1,
-        last=original.last,
-        hash=original.hash,
-    )
+    remainder = msgspec.structs.replace(segment.statement, first=head.seq + 1)
     return remainder, segment.lines[head.seq + 1 - first :]
 
 

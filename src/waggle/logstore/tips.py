@@ -20,7 +20,7 @@ from waggle.log.chain import Head, Refusal, make_initial_head
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.commit import LOG_REFS
 from waggle.logstore.segments import InvalidSegmentError, MissingObjectRefusal, SegmentReader
-from waggle.store.journal import Journal
+from waggle.store.journal import Journal, Tip
 from waggle.utils.ids import is_replica_id
 from waggle.utils.model import Model
 
@@ -133,8 +133,6 @@ MOVE_BATCH_SIZE = 256
 
 LogKey = tuple[str, str]
 """Identifies a log by its space and replica."""
-Tip = tuple[str, int, str]
-"""The end of a verified chain: its newest segment, last seq and last entry id."""
 FindingKind = Literal["refused", "forked", "rewound", "stray"]
 
 

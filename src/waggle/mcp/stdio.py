@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import BinaryIO
 
@@ -74,11 +75,9 @@ class StdioClient:
         self.disconnected.set()
 
     def _write_all(self, data: bytes) -> None:
-        try:
+        with suppress(BrokenPipeError):  # the client has stopped reading
             while data:
                 data = data[self._sink.write(data) :]
-        except BrokenPipeError:
-            return  # the client has stopped reading
 
 
 def start_serving_stdio_client() -> StdioClient:

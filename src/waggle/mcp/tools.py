@@ -7,13 +7,12 @@ limits it to TOOLS_MAX tools and TOOLS_TOKENS_MAX tokens.
 from __future__ import annotations
 
 import re
-import shlex
 from functools import cache
 
 import msgspec
 from msgspec import Struct
 
-from waggle.cli.click_app import try_parse_command
+from waggle.cli.click_app import try_parse_command_line
 from waggle.commands import parameters
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.registry import TOOLS
@@ -36,10 +35,7 @@ def format_tool_call(command: str) -> str:
 
     `waggle task take 3fa2b1c0` becomes `task_take {"task":"3fa2b1c0"}`.
     """
-    try:
-        parsed = try_parse_command(shlex.split(command)[1:])
-    except ValueError:  # an unclosed quote
-        return command
+    parsed = try_parse_command_line(command)
     if parsed is None:
         return command
     command_name = parsed.operation.name

@@ -137,7 +137,7 @@ class CopyingSandbox(Sandbox):
         is_key_allowed: Callable[[str], bool] = deny_all_keys,
         directory: str = "",
     ) -> ProgramStart:
-        key_filter = is_key_allowed if self.capabilities.withholds_secrets else _allow_any_key
+        key_filter = is_key_allowed if self.capabilities.withholds_secrets else lambda _name: True
         path_map = self._copier.build_path_map(tree)
         passed = self.settings.build_env(environ, key_filter, network=network)
         env = self._search_paths.redirect_variables(
@@ -246,10 +246,6 @@ class UnconfinedSandbox(CopyingSandbox):
 
     def detect_capabilities(self) -> Capabilities:
         return Capabilities()
-
-
-def _allow_any_key(_name: str) -> bool:
-    return True
 
 
 def _install_python_redirect(tree: Worktree, original: str) -> str:

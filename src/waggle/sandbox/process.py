@@ -22,7 +22,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox import capped_log, strays
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.strays import PID_FILE_VARIABLE
-from waggle.utils.files import remove_if_present
+from waggle.utils.files import read_file, remove_if_present, write_file
 from waggle.utils.keep_awake import keep_awake
 from waggle.utils.process import (
     INTERRUPT_FIRST_ENV,
@@ -172,22 +172,14 @@ def _terminate_process_tree(pid: int) -> None:
     Terminating the sandbox would kill everything immediately. If some processes shut down their own
     children, only those are signaled.
     """
-    try:
+    with contextlib.suppress(psutil.Error):  # all have exited
         leader = psutil.Process(pid)
         processes = [leader, *leader.children(recursive=True)]
-        for process in list(filter(_manages_own_children, processes)) or processes:
+        managers = [item for item in processes if STOPS_CHILDREN_ENV in strays.read_environ(item)]
+        for process in managers or processes:
             with contextlib.suppress(psutil.Error):  # it has already exited
                 if process.name() not in _SANDBOX_PROGRAMS:
                     process.terminate()
-    except psutil.Error:  # all have exited
-        return
-
-
-def _manages_own_children(process: psutil.Process) -> bool:
-    try:
-        return STOPS_CHILDREN_ENV in process.environ()
-    except (psutil.Error, OSError):
-        return False  # it has exited
 
 
 async def wait_for_process(
@@ -261,8 +253,7 @@ def _write_pid_file(pid_file: str, pid: int | None) -> None:
     The file is first written with `pid` None, because a crash may come before the PID is known.
     """
     start_time = None if pid is None else get_start_time(pid)
-    with open(f"{pid_file}.new", "w", encoding="utf-8") as file:
-        json.dump({"pid": pid, "born": start_time}, file)
+    write_file(f"{pid_file}.new", json.dumps({"pid": pid, "born": start_time}).encode())
     os.replace(f"{pid_file}.new", pid_file)
 
 
@@ -280,8 +271,7 @@ def kill_orphans(pid_file: str) -> bool:
     crash came before the PID was known, the leader is identified by its inherited variable.
     """
     try:
-        with open(pid_file, encoding="utf-8") as file:
-            record = json.load(file)
+        record = json.loads(read_file(pid_file))
     except FileNotFoundError:
         return False
     pid, start_time = record["pid"], record["born"]

@@ -65,7 +65,8 @@ def kill_strays(pid_file: str, seen: Iterable[psutil.Process] = ()) -> bool:
         known.update(
             process
             for process in _iter_other_processes()
-            if _has_variable(process, pid_file) or _holds_marker(process, marker_path)
+            if read_environ(process).get(PID_FILE_VARIABLE) == pid_file
+            or _holds_marker(process, marker_path)
         )
         strays = {process for process in add_descendants(known) if process.pid != os.getpid()}
         if strays <= killed:
@@ -85,13 +86,6 @@ def _iter_other_processes() -> Iterator[psutil.Process]:
                 yield psutil.Process(pid)
 
 
-def _has_variable(process: psutil.Process, pid_file: str) -> bool:
-    try:
-        return process.environ().get(PID_FILE_VARIABLE) == pid_file
-    except (psutil.Error, OSError):
-        return False  # it has exited, or belongs to another user
-
-
 def _holds_marker(process: psutil.Process, marker_path: str | None) -> bool:
     try:
         # Any child of this process holds all its descriptors between fork and exec.
@@ -106,3 +100,11 @@ def _holds_marker(process: psutil.Process, marker_path: str | None) -> bool:
         )
     except (psutil.Error, OSError):
         return False  # it has exited, or does not allow inspection
+
+
+def read_environ(process: psutil.Process) -> dict[str, str]:
+    """Return the variables of `process`, or none if it has exited or is another user's."""
+    try:
+        return process.environ()
+    except (psutil.Error, OSError):
+        return {}

@@ -17,7 +17,7 @@ from waggle.log.entry import Agent, Body
 from waggle.ranking import candidates
 from waggle.shared_files.disk import SharedFiles, UnshareableFileError, read_text_file
 from waggle.shared_files.known_versions import DB_FILE, VersionStore
-from waggle.shared_files.merged_text import UnreadableTextError, read_blob_text
+from waggle.shared_files.merged_text import UnreadableTextError, build_edit_draft, read_blob_text
 from waggle.shared_files.secret_lines import strip_secret_lines
 from waggle.space import Draft
 from waggle.state.file_saves import (
@@ -132,7 +132,7 @@ def publish_edits(space: LocalSpace, edits: FileEdits, candidate: str, by: Agent
     """Log the edits that belong to a candidate. Raises like `LocalSpace.append_all`."""
     space.append_all(
         [
-            _build_edit_draft(space, partial(FileOffer, candidate=candidate), path, texts)
+            _build_redacted_draft(space, partial(FileOffer, candidate=candidate), path, texts)
             for path, texts in edits.items()
         ],
         by,
@@ -158,22 +158,17 @@ def apply_or_revert_edits(
     edits = dict(_iter_candidate_edits(space, candidate))
     if edits:
         drafts = [
-            _build_edit_draft(space, FileSave, path, texts[::-1] if revert else texts)
+            _build_redacted_draft(space, FileSave, path, texts[::-1] if revert else texts)
             for path, texts in edits.items()
         ]
         space.append_all(drafts, by)
     return [*edits]
 
 
-def _build_edit_draft(
+def _build_redacted_draft(
     space: LocalSpace, make_body: Callable[..., Body], path: str, texts: tuple[Text, Text]
 ) -> Draft:
     """Return the draft entry for a shared-file edit, without lines that look like secrets."""
     find_secrets = partial(space.scan_for_secrets, place=path)
-    redacted = {
-        name: strip_secret_lines(text, find_secrets)
-        for name, text in zip(("base", "text"), texts, strict=True)
-    }
-    content = {name: text.encode() for name, text in redacted.items() if text is not None}
-    oids = {name: space.objects.write_blob(data) for name, data in content.items()}
-    return Draft(body=make_body(path=path, **oids), content=content)
+    redacted = [strip_secret_lines(text, find_secrets) for text in texts]
+    return build_edit_draft(space, make_body, path, redacted)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from waggle.git.subprocess_git import MissingObjectError, TooLargeError
+from waggle.log.entry import Body
 from waggle.shared_files.known_versions import VersionStore, decompress_text
+from waggle.space import Draft
 from waggle.state.file_saves import StoredSave, list_file_saves
 from waggle.textmerge.merge import MERGE_RULES_VERSION, Text, merge_text
 
@@ -67,10 +70,8 @@ def replay_saves(space: LocalSpace, file_saves: Sequence[StoredSave]) -> Text:
     """Return the text that results from applying `file_saves` in order."""
     text: Text = None
     for save in file_saves:
-        try:
+        with suppress(UnreadableTextError):  # skipped for now, as in `compute_merged_text`
             text = merge_save_into_text(space, text, save)
-        except UnreadableTextError:  # skipped for now, as in `compute_merged_text`
-            continue
     return text
 
 
@@ -82,3 +83,17 @@ def _hash_saves_cumulatively(file_saves: Sequence[StoredSave]) -> list[bytes]:
         digest = sha256(digest + bytes.fromhex(save.id)).digest()
         hashes.append(digest)
     return hashes
+
+
+def build_edit_draft(
+    space: LocalSpace,
+    make_body: Callable[..., Body],
+    path: str,
+    texts: Sequence[Text],
+    key: str | None = None,
+) -> Draft:
+    """Return the entry for an edit from the first of `texts` to the second, with both attached."""
+    named_texts = zip(("base", "text"), texts, strict=True)
+    content = {name: text.encode() for name, text in named_texts if text is not None}
+    oids = {name: space.objects.write_blob(data) for name, data in content.items()}
+    return Draft(body=make_body(path=path, **oids), key=key, content=content)

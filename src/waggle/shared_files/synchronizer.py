@@ -24,7 +24,7 @@ from waggle.shared_files.disk import (
     read_text_file,
 )
 from waggle.shared_files.known_versions import FileState, ReplacedFile, VersionStore
-from waggle.shared_files.merged_text import compute_merged_text
+from waggle.shared_files.merged_text import build_edit_draft, compute_merged_text
 from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
 from waggle.space import Draft
@@ -50,8 +50,6 @@ MASS_DELETION_MIN = 3
 """If this many files, and half of all, disappear together, it is treated as an accident."""
 REPLACED_FILE_RETENTION_S = 600.0
 """How long a process that had a file open may still write to it after it was swapped out."""
-PHASES = ("read", "appended", "prepared", "noted", "exchanged", "written")
-"""The phases of a pass, at which crash tests can kill the process."""
 SECRETS_NOTICE = "lines that look like secrets stay on this device; the rest is shared"
 _AUTHOR = Agent(name="files")
 
@@ -208,17 +206,12 @@ class FileSynchronizer:
         return self._histories[path]
 
     def _build_save_draft(self, path: str, change: TextChange) -> Draft | None:
-        texts = {"base": change.base, "text": change.text}
-        redacted = {
-            name: strip_secret_lines(text, self._make_secret_finder(path))
-            for name, text in texts.items()
-        }
-        if redacted["base"] == redacted["text"]:
+        find_secrets = self._make_secret_finder(path)
+        base, text = (strip_secret_lines(item, find_secrets) for item in (change.base, change.text))
+        if base == text:
             return None
-        content = {name: text.encode() for name, text in redacted.items() if text is not None}
-        oids = {name: self.space.objects.write_blob(data) for name, data in content.items()}
         digest = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
-        return Draft(body=FileSave(path=path, **oids), key=f"file-{digest[:32]}", content=content)
+        return build_edit_draft(self.space, FileSave, path, (base, text), f"file-{digest[:32]}")
 
     def _make_secret_finder(self, path: str) -> SecretFinder:
         return partial(self.space.scan_for_secrets, place=path)

@@ -12,12 +12,13 @@ import json
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.log.line import encode_body, validate_name
 from waggle.store.journal import Journal, PendingLine
-from waggle.utils.files import fsync_directory, list_dir_if_present, write_private_file
+from waggle.utils.files import fsync_directory, list_dir_if_present, read_file, write_private_file
 from waggle.utils.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
 
 if TYPE_CHECKING:
@@ -103,8 +104,7 @@ def load_identity(store_dir: str) -> Identity | None:
     """Read the key file. Return None if it is missing, and raise `damaged` if it is invalid."""
     path = os.path.join(store_dir, KEY_FILE)
     try:
-        with open(path, encoding="utf-8") as file:
-            fields = json.load(file)
+        fields = json.loads(read_file(path))
         seed = fields["seed"]
         if not (is_replica_id(fields["replica"]) and is_hex(seed, 64)):
             raise ValueError("not a key")
@@ -153,16 +153,12 @@ def load_current_identity(store_dir: str, journal: Journal) -> Identity | None:
 def _finish_key_rotation(store_dir: str, journal: Journal) -> None:
     """Install the pending key if the journal has already switched to its replica."""
     pending_path = os.path.join(store_dir, NEXT_KEY_FILE)
-    try:
-        with open(pending_path, encoding="utf-8") as file:
-            replica = json.load(file)["replica"]
-        if replica == journal.replica:
+    # There may be no pending key, or another process has just installed it. Readers of the key do
+    # not take the lock.
+    with suppress(FileNotFoundError):
+        if json.loads(read_file(pending_path))["replica"] == journal.replica:
             os.replace(pending_path, os.path.join(store_dir, KEY_FILE))
             fsync_directory(store_dir)
-    except FileNotFoundError:
-        # There is no pending key, or another process has just installed it. Readers of the key do
-        # not take the lock.
-        return
 
 
 def rotate_identity(

@@ -10,12 +10,12 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from hashlib import sha1
 from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
 from waggle.errors import WaggleError
+from waggle.git.pack import compute_object_id
 from waggle.git.repo import parse_plain_tree
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
 from waggle.log.segment import format_commit_identity
@@ -382,8 +382,8 @@ def _resolve_segment_objects(segment: SegmentMessage) -> list[tuple[ObjectKind, 
     The error is `ValueError`. Other objects in the message are ignored, so nothing unreferenced is
     written.
     """
-    trees = {_compute_object_id(b"tree", data): data for data in segment.trees}
-    blobs = {_compute_object_id(b"blob", data): data for data in segment.blobs}
+    trees = {compute_object_id("tree", data): data for data in segment.trees}
+    blobs = {compute_object_id("blob", data): data for data in segment.blobs}
     objects: list[tuple[ObjectKind, bytes]] = []
     seen_blobs: set[str] = set()
     pending_trees = [segment.commit[5:45].decode()]
@@ -401,7 +401,3 @@ def _resolve_segment_objects(segment: SegmentMessage) -> list[tuple[ObjectKind, 
             elif oid not in seen_blobs:
                 raise ValueError("a file is missing")
     return objects[::-1]
-
-
-def _compute_object_id(kind: bytes, data: bytes) -> str:
-    return sha1(b"%b %d\0%b" % (kind, len(data), data), usedforsecurity=False).hexdigest()

@@ -23,6 +23,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.utils.files import remove_if_present, write_file
+from waggle.utils.ports import find_free_port
 from waggle.utils.sqlite import hold_lock
 
 PEERS_MAX = 256
@@ -76,7 +77,7 @@ def reserve_endpoint(
                 endpoint=_format_unix_endpoint(path + _SOCKET_SUFFIX), peers=peers, port_file=None
             )
         else:
-            endpoint = f"tcp/{_LOOPBACK}:{_find_free_port()}"
+            endpoint = f"tcp/{_LOOPBACK}:{find_free_port()}"
             endpoints = LocalEndpoints(
                 endpoint=endpoint, peers=peers, port_file=path + _PORT_SUFFIX
             )
@@ -166,14 +167,6 @@ def _is_valid_socket_path(path: str) -> bool:
 
 def _format_unix_endpoint(path: str) -> str:
     return f"unixsock-stream/{path}"
-
-
-def _find_free_port() -> int:
-    """Return a port that was free a moment ago. Listening fails if it has been taken since."""
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.bind((_LOOPBACK, 0))
-        port: int = probe.getsockname()[1]
-    return port
 
 
 def _remove_endpoint_files(path: str) -> None:

@@ -11,7 +11,9 @@ import atexit
 import os
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import chain, repeat
 from typing import Generic, Literal, TypeVar
 
 from msgspec import Struct
@@ -89,7 +91,9 @@ class Inbox(Generic[T]):
             was_empty = not self._queues
             if sender not in self._queues and len(self._queues) >= SENDERS_MAX:
                 sender = _OVERFLOW_SENDER
-            self._append_item(sender, item, size)
+            self._queues.setdefault(sender, deque()).append((size, item))
+            self._sizes[sender] = self._sizes.get(sender, 0) + size
+            self._bytes += size
             while self._bytes > self.bytes_max:
                 dropped_items.append(self._drop_from_longest())
             should_wake = was_empty and bool(self._queues)
@@ -113,11 +117,6 @@ class Inbox(Generic[T]):
                 if sender in self._queues:
                     self._queues[sender] = self._queues.pop(sender)
         return items
-
-    def _append_item(self, sender: str, item: T, size: int) -> None:
-        self._queues.setdefault(sender, deque()).append((size, item))
-        self._sizes[sender] = self._sizes.get(sender, 0) + size
-        self._bytes += size
 
     def _drop_from_longest(self) -> T:
         longest = max(self._sizes, key=self._sizes.__getitem__)
@@ -337,7 +336,7 @@ class Peer:
 
     def _connect_to_router(self) -> None:
         """Open a client session as soon as its router is up. Zenoh itself tries only once."""
-        for delay_s in _iter_retry_delays():
+        for delay_s in chain(RETRY_DELAYS_S, repeat(RETRY_DELAYS_S[-1])):
             try:
                 self._add_session(ZenohSession(build_network_config(self.settings), self))
             except WaggleError as error:
@@ -414,10 +413,8 @@ def make_loop_waker(
     """Return a thread-safe `wake` that runs `callback`, which must drain the queues, on `loop`."""
 
     def wake() -> None:
-        try:
+        with suppress(RuntimeError):  # the loop is closed, so there is nothing to wake
             loop.call_soon_threadsafe(callback)
-        except RuntimeError:
-            return  # the loop is closed, so there is nothing to wake
 
     return wake
 
@@ -425,9 +422,3 @@ def make_loop_waker(
 def _close_sessions(sessions: Sequence[ZenohSession]) -> None:
     for session in sessions:
         session.close()
-
-
-def _iter_retry_delays() -> Iterator[float]:
-    yield from RETRY_DELAYS_S
-    while True:
-        yield RETRY_DELAYS_S[-1]

@@ -27,11 +27,11 @@ from waggle.logstore.tips import (
     Finding,
     FindingKind,
     RefusalCache,
-    Tip,
     TipMoveBatch,
     TipUpdate,
     plan_tip_update,
 )
+from waggle.store.journal import Tip
 from waggle.utils.ids import is_replica_id
 from waggle.utils.sqlite import hold_lock
 

@@ -7,7 +7,8 @@ announced live. Both are saved here for later commands.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -79,22 +80,15 @@ def compute_replication_ranges(
     """
     remote_seqs, replica_seqs = list(remotes), list(replicas)
     ends = sorted({min(seq, head) for seq in [*remote_seqs, *replica_seqs, head] if seq > 0})
-    ranges, first = [], 1
-    for last in ends:
-        ranges.append(
-            Part(
-                first=first,
-                last=last,
-                remotes=_count_holders(remote_seqs, last),
-                replicas=_count_holders(replica_seqs, last),
-            )
+    return [
+        Part(
+            first=previous + 1,
+            last=last,
+            remotes=sum(seq >= last for seq in remote_seqs),
+            replicas=sum(seq >= last for seq in replica_seqs),
         )
-        first = last + 1
-    return ranges
-
-
-def _count_holders(held_seqs: Sequence[int], seq: int) -> int:
-    return sum(held_seq >= seq for held_seq in held_seqs)
+        for previous, last in pairwise([0, *ends])
+    ]
 
 
 # --- sync status of remotes ---------------------------------------------------------------

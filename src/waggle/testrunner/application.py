@@ -16,9 +16,10 @@ from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network import proxy
 from waggle.sandbox.network.connector import Stream
 from waggle.sandbox.service_spec import TrySettings
-from waggle.sandbox.services.run import ServiceRun, find_free_port
+from waggle.sandbox.services.run import ServiceRun
 from waggle.testrunner import runner
 from waggle.testrunner.environments import ERROR_CHARS_MAX, ERROR_LINES_MAX
+from waggle.utils.ports import find_free_port
 from waggle.utils.process import read_last_lines
 
 PROBE_INTERVAL_S = 0.1

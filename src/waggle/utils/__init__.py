@@ -12,6 +12,7 @@ memory        giving freed memory back to the operating system
 model         the base class of result types
 parsing       reading and parsing outside input within limits
 polling       growing intervals for what cannot send a notification
+ports         free ports of the loopback interface
 process       subprocesses and signal handling
 spelling      file names on disks that ignore case or Unicode normalization
 sqlite        SQLite connections, disposable databases, inter-process locks

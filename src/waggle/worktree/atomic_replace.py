@@ -80,8 +80,7 @@ def _iter_deletions_first(
         (path, source, os.path.join(backup_dir, str(n)))
         for n, (path, source) in enumerate(replacements.items())
     ]
-    yield from (row for row in rows if row[1] is None)
-    yield from (row for row in rows if row[1] is not None)
+    yield from sorted(rows, key=lambda row: row[1] is not None)
 
 
 def _back_up_file(path: str, backup: str) -> None:

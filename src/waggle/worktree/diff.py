@@ -72,12 +72,7 @@ def build_patch(
 
 def split_patch_by_file(raw: bytes) -> Iterator[bytes]:
     """Yield each file's part of a patch. Content lines cannot be mistaken for a file header."""
-    start = 0
-    while start < len(raw):
-        next_header = raw.find(b"\ndiff --git ", start)
-        end = len(raw) if next_header < 0 else next_header + 1
-        yield raw[start:end]
-        start = end
+    return filter(None, re.split(rb"(?m)^(?=diff --git )", raw))
 
 
 def _find_binary_blob(part: bytes) -> str:

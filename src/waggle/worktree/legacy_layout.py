@@ -36,9 +36,8 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
     if os.path.isdir(backup_dir) and not os.path.exists(directory):
         os.rename(backup_dir, directory)
     if os.path.exists(f"{directory}.ready"):
-        new_worktree = run_dirs.create_worktree(
-            repository, _remove_dir_and_return_path(f"{directory}.new"), base
-        )
+        run_dirs.remove_run_dir(f"{directory}.new")
+        new_worktree = run_dirs.create_worktree(repository, f"{directory}.new", base)
         for name in os.listdir(new_worktree.tree):
             if name != ".git":
                 remove_path(repository, os.path.join(new_worktree.tree, name))
@@ -56,11 +55,6 @@ def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
     remove_if_present(tree.index)
     TreeGit(repository, tree).run("read-tree", "--reset", base)
     os.rename(tree.index, tree.initial_index_path)
-
-
-def _remove_dir_and_return_path(directory: str) -> str:
-    run_dirs.remove_run_dir(directory)
-    return directory
 
 
 def _list_uncopyable(run_dir: str, directory: str, names: Sequence[str]) -> list[str]:

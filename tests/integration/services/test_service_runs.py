@@ -23,9 +23,9 @@ from waggle.sandbox import backend, landlock
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services import checks, presets
-from waggle.sandbox.services.run import find_free_port
 from waggle.state.forge_entries import ForgeTask
 from waggle.testrunner import runner
+from waggle.utils.ports import find_free_port
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE
 from waggle.worktree import commits

@@ -9,13 +9,12 @@ from tests.conftest import World
 from tests.support.shared_files.sharing_device import SharingDevice, sync_devices
 
 from waggle.shared_files.merged_text import read_blob_text
-from waggle.shared_files.synchronizer import PHASES
 from waggle.state.file_saves import list_file_saves
 
 SCRIPT = Path(__file__).parents[2] / "support" / "shared_files" / "killed.py"
 
 
-@pytest.mark.parametrize("phase", PHASES)
+@pytest.mark.parametrize("phase", ["read", "appended", "prepared", "noted", "exchanged", "written"])
 def test_nothing_is_lost_when_killed(phase: str, world: World) -> None:
     device_a, device_b = SharingDevice(world, "one"), SharingDevice(world, "two")
     device_a.write("- a\n- b\n")

@@ -39,13 +39,12 @@ def probe_ledger_support(context: Context, remote: Remote, seconds: float) -> Di
         context.runtime.now_ms,
         context.runtime.entropy,
     )
-    cleanup_findings: Diagnoses = iter(())
     try:
         outcome = trial.run(
             seconds, lambda message: context.emit("remote", f"{remote.name}: {message}")
         )
     finally:
-        cleanup_findings = iter([*delete_leftover_probe_refs(context)])
+        cleanup_findings = list(delete_leftover_probe_refs(context))
     yield from _diagnose_probe(remote.name, outcome)
     yield from cleanup_findings
     yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")

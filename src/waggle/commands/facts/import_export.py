@@ -32,7 +32,6 @@ from waggle.log.entry import Id
 from waggle.space import Draft
 from waggle.state.facts import FACTS, FactAssert, FactSource, FactValue, Term
 from waggle.state.registers import Register
-from waggle.store.journal import Written
 from waggle.utils.clock import ENTRY_BYTES_MAX
 from waggle.utils.files import decode_text, open_atomic_write
 from waggle.utils.model import Model
@@ -165,7 +164,7 @@ class _FactImporter:
             else:
                 drafts.append((number, draft))
         try:
-            self._update_write_counts(self._append_drafts([draft for _, draft in drafts]))
+            self._append_drafts([draft for _, draft in drafts])
         except WaggleError as error:
             if error.code not in _LINE_ERROR_CODES:
                 raise
@@ -174,15 +173,18 @@ class _FactImporter:
     def _append_individually(self, drafts: Iterable[tuple[int, Draft]]) -> None:
         for number, draft in drafts:
             try:
-                self._update_write_counts(self._append_drafts([draft]))
+                self._append_drafts([draft])
             except WaggleError as error:
                 if error.code not in _LINE_ERROR_CODES:
                     raise
                 reason = f"{error.message}. {error.next_step}"
                 self.bad_lines.append(BadLine(line=number, reason=reason))
 
-    def _append_drafts(self, drafts: list[Draft]) -> list[Written]:
-        return self.context.space.append_all(drafts, self.context.agent)
+    def _append_drafts(self, drafts: list[Draft]) -> None:
+        for write in self.context.space.append_all(drafts, self.context.agent):
+            self.written_ids.add(write.id)
+            self.added += write.fresh
+            self.existing += not write.fresh
 
     def _build_draft(self, line: FactLine) -> Draft | None:
         """Return the draft for `line`, or None if its value is already current."""
@@ -206,12 +208,6 @@ class _FactImporter:
             body=body,
             key=self.context.get_stored_idempotency_key(line.key) or f"fact.import/{line.key}",
         )
-
-    def _update_write_counts(self, writes: Iterable[Written]) -> None:
-        for write in writes:
-            self.written_ids.add(write.id)
-            self.added += write.fresh
-            self.existing += not write.fresh
 
 
 def _format_imported(result: FactsImported) -> Iterator[str]:

@@ -24,12 +24,12 @@ from waggle.shared_files.disk import (
 from waggle.shared_files.known_versions import VersionStore
 from waggle.shared_files.merged_text import (
     UnreadableTextError,
+    build_edit_draft,
     compute_merged_text,
     read_blob_text,
     replay_saves,
 )
 from waggle.shared_files.watcher import require_main_worktree
-from waggle.space import Draft
 from waggle.state.file_saves import FileSave, StoredSave, list_file_saves, list_saved_paths
 from waggle.store.wakeup import is_daemon_running
 from waggle.textmerge.conflicts import SavedChange, find_line_conflicts
@@ -448,13 +448,8 @@ def files_restore(
     with closing(VersionStore(context.space.store_dir)) as known_texts:
         current_text = compute_merged_text(context.space, known_texts, path)
     if text != current_text:
-        texts: dict[str, Text] = {"base": current_text, "text": text}
-        content = {name: item.encode() for name, item in texts.items() if item is not None}
-        oids = {name: context.space.objects.write_blob(data) for name, data in content.items()}
-        body = FileSave(path=path, **oids)
-        context.space.append(
-            Draft(body=body, key=context.get_stored_idempotency_key(), content=content),
-            context.agent,
-        )
+        key = context.get_stored_idempotency_key()
+        draft = build_edit_draft(context.space, FileSave, path, (current_text, text), key)
+        context.space.append(draft, context.agent)
         sync_shared_files(context, wait_until_stable=True)
     return RestoredFile(path=path, at=save_id, changed=text != current_text)

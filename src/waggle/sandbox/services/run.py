@@ -24,6 +24,7 @@ from waggle.sandbox.services import checks, host, presets
 from waggle.sandbox.services.presets import Instance, Server
 from waggle.utils.files import translate_write_errors, write_private_file
 from waggle.utils.parsing import decode_json
+from waggle.utils.ports import find_free_port
 from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
 from waggle.utils.text import sanitize_line
 from waggle.worktree.run_dirs import Worktree, remove_run_dir
@@ -70,12 +71,6 @@ class _Fault(Struct, frozen=True, kw_only=True):
     is_fatal: bool
     message: str
     output: str
-
-
-def find_free_port() -> int:
-    """Return a port of this machine on which nothing listens now."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return int(probe.getsockname()[1])
 
 
 class ServiceRun:
