@@ -21,16 +21,17 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError, wrap_unexpected_error
 from waggle.ledger import effects
-from waggle.ledger.base import to_not_run_error
+from waggle.ledger.base import Ledger, to_not_run_error
 from waggle.ledger.effects import Effect
 from waggle.ledger.once import EffectDirectory, OnceRequest
+from waggle.space import LocalSpace
 from waggle.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
 from waggle.utils.keep_awake import keep_awake
 from waggle.utils.parsing import decode_json
@@ -42,10 +43,6 @@ from waggle.utils.process import (
     terminate_process,
     watch_exit,
 )
-
-if TYPE_CHECKING:
-    from waggle.ledger.base import Ledger
-    from waggle.space import LocalSpace
 
 OutputCallback = Callable[[int, bytes], None]
 """Receives the command's output with its stream number: 1 for stdout, 2 for stderr."""

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.git.remote import Remote, compute_project_id, get_remote_url, normalize_url
 from waggle.ledger import effects
 from waggle.ledger.base import Ledger
 from waggle.ledger.git_backend import LOCAL_ADDRESS, GitLedger
+from waggle.space import LocalSpace
 from waggle.store import config
 from waggle.sync.rate_limit import LOCAL_INTERVAL_S, compute_sync_interval_s
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 ETCD_SCHEMES = ("etcd://", "etcds://")
 

@@ -19,7 +19,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from hashlib import blake2b
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import msgspec
 from msgspec import Struct
@@ -43,13 +43,11 @@ from waggle.ledger.base import (
 from waggle.log.segment import add_commit_signature, encode_commit, format_commit_identity
 from waggle.log.sshsig import sign_message
 from waggle.logstore.segments import get_commit_signer
+from waggle.space import LocalSpace
 from waggle.utils.parsing import decode_json
 from waggle.utils.process import ProcessResult
 from waggle.utils.sqlite import hold_lock
 from waggle.view import trust
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 LOCAL_ADDRESS = "this repository"
 REFS = "refs/waggle-ledger"

@@ -12,7 +12,6 @@ import os
 import time
 from contextlib import suppress
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
@@ -22,10 +21,8 @@ from waggle.ledger.base import Ledger, WriteConflictError, to_not_run_error, val
 from waggle.ledger.effects import CLOCK_SKEW_MS
 from waggle.ledger.once import acquire_file_lock
 from waggle.log.entry import format_writer
+from waggle.space import LocalSpace
 from waggle.utils.parsing import decode_json
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 PREFIX = "lock/"
 NOTE_BYTES_MAX = 40

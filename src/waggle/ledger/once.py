@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
@@ -30,7 +29,7 @@ from waggle.ledger import effects
 from waggle.ledger.base import Ledger, WriteConflictError, validate_name
 from waggle.ledger.effects import PREFIX, Effect
 from waggle.log.entry import Agent, format_writer
-from waggle.space import Draft
+from waggle.space import Draft, LocalSpace
 from waggle.state.effects import (
     MESSAGE_CHARS_MAX,
     OUT_CHARS_MAX,
@@ -47,9 +46,6 @@ from waggle.utils.files import (
     write_cache_file,
     write_private_file,
 )
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 EFFECTS_DIR = "effects"
 _MARKER_SUFFIX = ".begun"

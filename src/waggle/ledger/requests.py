@@ -18,7 +18,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import msgspec
 from msgspec import Struct
@@ -27,7 +27,7 @@ from waggle.errors import WaggleError
 from waggle.ledger import effects, factory
 from waggle.log.entry import Agent
 from waggle.log.statements import find_rejection_reason
-from waggle.space import Draft
+from waggle.space import Draft, LocalSpace
 from waggle.state.effects import (
     MESSAGE_CHARS_MAX,
     EffectApproval,
@@ -44,9 +44,6 @@ from waggle.utils.parsing import (
     read_limited,
 )
 from waggle.utils.process import terminate_process
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 OFFERS_FILE = "effects.toml"
 POLL_INTERVAL_S = 1.0

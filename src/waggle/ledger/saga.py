@@ -14,7 +14,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
+from typing import Any, Self, TypeVar, cast
 
 import msgspec
 
@@ -29,12 +29,10 @@ from waggle.ledger.once import (
     read_cached_done_effect,
 )
 from waggle.log.entry import Agent
+from waggle.space import LocalSpace
 from waggle.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
 from waggle.store.identity import resolve_agent_fields
 from waggle.utils.files import read_file
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 R = TypeVar("R")
 _DONE, _UNDONE = '"done"', '"undone"'

@@ -17,16 +17,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from waggle.git.locate import ARCHIVE_DIR, LOG_REF_PREFIX
+from waggle.git.repo import Repo
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 from waggle.log.segment import encode_commit
 from waggle.logstore.segments import parse_commit_parents
 from waggle.utils.ids import is_replica_id
-
-if TYPE_CHECKING:
-    from waggle.git.repo import Repo
 
 LOGS_PER_COMMIT_MAX = 500
 """The number of logs that one commit of an archive adds."""

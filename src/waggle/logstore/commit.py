@@ -20,13 +20,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
 
 from waggle.errors import DamagedError, WaggleError
 from waggle.git.private_refs import format_private_ref
+from waggle.git.repo import Repo
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, GitFailedError, MissingObjectError
 from waggle.log.segment import (
     CONTENT_DIR,
@@ -44,10 +44,6 @@ from waggle.store.journal import Journal
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX, timestamp_to_millis
 from waggle.utils.files import read_file, write_private_file
 from waggle.utils.ids import compute_next_hash
-
-if TYPE_CHECKING:
-    from waggle.git.repo import Repo
-
 
 # --- allowed signers -----------------------------------------------------------------------------
 # With the allowed-signers file of ssh-keygen(1), plain `git verify-commit` accepts log segments. A

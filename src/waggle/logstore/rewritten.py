@@ -13,16 +13,13 @@ A deleted ref gives no hint of the reason, so that log is restored in full.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from waggle.git.subprocess_git import MissingObjectError
-from waggle.log.chain import Refusal, make_initial_head
+from waggle.log.chain import Link, Refusal, make_initial_head
 from waggle.log.segment import CONTENT_DIR, ENTRIES_FILE, split_entry_lines
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader, build_pending_line
-
-if TYPE_CHECKING:
-    from waggle.log.chain import Link
-    from waggle.store.journal import PendingLine
+from waggle.store.journal import PendingLine
 
 _SegmentIndex = dict[tuple[int, int, str], str]
 """Commit ids keyed by the first seq, last seq and chain hash that their messages state."""

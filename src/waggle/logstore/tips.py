@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import msgspec
 from msgspec import Struct
 
 from waggle.git.private_refs import format_private_ref, list_private_refs
+from waggle.git.repo import Repo
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.chain import Head, Refusal, make_initial_head
 from waggle.logstore.archive import ArchiveReader
@@ -23,11 +24,6 @@ from waggle.logstore.segments import InvalidSegmentError, MissingObjectRefusal, 
 from waggle.store.journal import Journal, Tip
 from waggle.utils.ids import is_replica_id
 from waggle.utils.model import Model
-
-if TYPE_CHECKING:
-    from waggle.git.repo import Repo
-    from waggle.store.journal import Journal
-
 
 # --- refused chains ------------------------------------------------------------------------------
 # An invalid chain can stay on a remote indefinitely. Verifying it again on every sync would let

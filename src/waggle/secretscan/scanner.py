@@ -14,16 +14,12 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from waggle.secretscan import assignments
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 FINDINGS_MAX = 1_000
 """The most findings that one scan reports."""

@@ -19,7 +19,7 @@ from waggle.utils.text import GENERATED_MARKER
 
 STAGING_DIR = "files"
 """The store directory where new versions are staged and replaced ones are kept for a while."""
-_O_NOATIME = getattr(os, "O_NOATIME", 0)
+O_NOATIME = getattr(os, "O_NOATIME", 0)
 _NEW_MODE = 0o666
 
 
@@ -187,7 +187,7 @@ def read_text_file(full_path: str) -> Text:
     """
     try:
         try:
-            fd = os.open(full_path, os.O_RDONLY | _O_NOATIME | os.O_NOFOLLOW | os.O_NONBLOCK)
+            fd = os.open(full_path, os.O_RDONLY | O_NOATIME | os.O_NOFOLLOW | os.O_NONBLOCK)
         except PermissionError:  # only the file's owner may use O_NOATIME
             fd = os.open(full_path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except (FileNotFoundError, NotADirectoryError):  # the file does not exist

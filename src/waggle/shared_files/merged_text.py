@@ -5,17 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 from waggle.git.subprocess_git import MissingObjectError, TooLargeError
 from waggle.log.entry import Body
 from waggle.shared_files.known_versions import VersionStore, decompress_text
-from waggle.space import Draft
+from waggle.space import Draft, LocalSpace
 from waggle.state.file_saves import StoredSave, list_file_saves
 from waggle.textmerge.merge import MERGE_RULES_VERSION, Text, merge_text
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 TEXT_BYTES_MAX = 256 * 1024
 

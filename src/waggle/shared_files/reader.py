@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 
 from waggle.shared_files.disk import (
+    O_NOATIME,
     SharedFiles,
     UnshareableFileError,
     find_shared_root,
@@ -20,7 +21,6 @@ from waggle.textmerge.merge import Text
 
 _OPEN_FILES_MAX = 200
 """The number of files that are kept open to detect their readers."""
-_O_NOATIME = getattr(os, "O_NOATIME", 0)
 
 
 class SharedFileReader:
@@ -107,9 +107,7 @@ class SharedFileReader:
             os.close(fd)
         if len(self._open_files) < _OPEN_FILES_MAX:
             try:
-                fd = os.open(
-                    self.files.resolve_path(path), os.O_RDONLY | _O_NOATIME | os.O_NOFOLLOW
-                )
+                fd = os.open(self.files.resolve_path(path), os.O_RDONLY | O_NOATIME | os.O_NOFOLLOW)
             except (OSError, UnshareableFileError):
                 return was_read
             status = os.fstat(fd)  # an access after the last write counts as a read of this version

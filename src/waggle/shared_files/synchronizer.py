@@ -11,7 +11,6 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 from msgspec import structs
 
@@ -27,7 +26,7 @@ from waggle.shared_files.known_versions import FileState, ReplacedFile, VersionS
 from waggle.shared_files.merged_text import build_edit_draft, compute_merged_text
 from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
-from waggle.space import Draft
+from waggle.space import Draft, LocalSpace
 from waggle.state.file_saves import FileSave, list_saved_paths
 from waggle.textmerge.base_version import (
     FileVersion,
@@ -36,9 +35,6 @@ from waggle.textmerge.base_version import (
     infer_changes_and_extend_history,
 )
 from waggle.textmerge.merge import Text
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 SAVE_DELAY_S = 1.0
 """A change is saved once its file has been unchanged for this long."""

@@ -7,7 +7,6 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -16,10 +15,8 @@ from waggle.shared_files.known_versions import DB_FILE, VersionStore
 from waggle.shared_files.notifier import create_notifier
 from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.synchronizer import FileSynchronizer
+from waggle.space import LocalSpace
 from waggle.utils.sqlite import hold_lock
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 LOCK_NAME = "files"
 """Held by the process that synchronizes the files. Other processes leave the work to it."""

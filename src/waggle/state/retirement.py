@@ -8,17 +8,15 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from waggle.log.entry import Agent, Body, Count, Entry
 from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement
+from waggle.space import LocalSpace
 from waggle.view import pools
 from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.view import Tables
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 
 class DeviceFinish(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -11,17 +11,14 @@ deletes nothing. A device that writes meanwhile keeps its ref.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
 
 from waggle.git.remote import ARCHIVE_NAME, Mirror, Remote, load_mirror, save_mirror
 from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.git.transport import REFS_MAX, PushResult, Transport
 from waggle.logstore.archive import ArchiveReader, write_archive
+from waggle.space import LocalSpace
 from waggle.sync.heartbeats import get_heartbeat_ref_dir
 from waggle.utils.model import Model
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 _RACE_KINDS = frozenset({"rewound", "busy"})
 """The failures that mean that another device has changed the ref."""

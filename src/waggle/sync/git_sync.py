@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -34,7 +33,7 @@ from waggle.logstore.commit import CommittedSegment, LostSegmentError, format_lo
 from waggle.logstore.tips import Finding
 from waggle.ranking import candidates
 from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, AttachedCommits
-from waggle.space import Draft
+from waggle.space import Draft, LocalSpace
 from waggle.store import unpushed
 from waggle.sync import send_check
 from waggle.sync.heartbeats import HeartbeatsExchanged
@@ -56,9 +55,6 @@ from waggle.sync.sync_round import (
     SyncRound,
 )
 from waggle.utils.model import Model
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 CONCURRENT_REMOTES_MAX = 8
 """The number of remotes that are contacted concurrently."""

@@ -5,19 +5,16 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from waggle.git.remote import Remote
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.ranking import candidates
+from waggle.space import LocalSpace
 from waggle.store.unpushed import list_withheld_commits
 from waggle.utils.files import read_cache_file, read_file, write_cache_file
 from waggle.utils.model import Model
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 SCANNED_BYTES_MAX = 1024 * 1024
 """LFS files up to this size are scanned for secrets if they are text."""

@@ -11,7 +11,6 @@ import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -42,10 +41,6 @@ from waggle.sync.space_session import (
 )
 from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings, find_unavailability
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
-
 
 COMMIT_INTERVAL_S = 1.0
 """How often the journal is committed if there are no remotes."""

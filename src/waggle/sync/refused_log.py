@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -31,13 +31,11 @@ from waggle.log.segment import (
 )
 from waggle.log.sshsig import sign_message
 from waggle.logstore.segments import SegmentReader, build_pending_line
+from waggle.space import LocalSpace
 from waggle.store import identity
 from waggle.store.journal import PendingLine
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.sqlite import hold_lock
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 PROBES_MAX = 200
 """The number of trial pushes to one remote. Each refused part takes about a dozen."""

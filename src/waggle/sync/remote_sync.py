@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from waggle.git.remote import Mirror, Remote, load_mirror
 from waggle.logstore.tips import Finding
+from waggle.space import LocalSpace
 from waggle.sync.heartbeats import GitHeartbeatSync
 from waggle.sync.receive import ReceiveResult
 from waggle.sync.replication_status import RemoteStatus, read_raw_remote_statuses
 from waggle.sync.send_check import ConditionalSend, list_own_replicas, prepare_conditional_send
 from waggle.sync.sync_round import SyncRound
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 
 class RemoteSync:

@@ -9,18 +9,15 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
+from waggle.space import LocalSpace
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 ACKNOWLEDGEMENTS_DIR = "seen"
 REMOTE_STATUS_DIR = "synced"

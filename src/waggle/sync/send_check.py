@@ -13,19 +13,16 @@ Otherwise the store lists its ref first, which is enough however many other logs
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.logstore.commit import LostSegmentError, PreparedTip
 from waggle.logstore.tips import get_verified_seq
+from waggle.space import LocalSpace
 from waggle.sync.replication_status import RemoteStatus
 from waggle.sync.sync_round import OwnLogsResult
 from waggle.view.trust import load_decisions
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 
 class ConditionalSend(Struct, frozen=True, kw_only=True):

@@ -6,14 +6,11 @@ A session passes along a token for what it has written or read (log/session_toke
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.log.session_token import ID_PREFIX_CHARS, decode_token, encode_token
+from waggle.space import LocalSpace
 from waggle.utils.polling import iter_poll_intervals
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
 
 
 def get_view_token(space: LocalSpace) -> str:

@@ -10,11 +10,12 @@ from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, closing
 from types import TracebackType
-from typing import TYPE_CHECKING, Literal, Self, TypeAlias, TypeVar
+from typing import Literal, Self, TypeAlias, TypeVar
 
 from msgspec import Struct
 
 from waggle.git.remote import Remote
+from waggle.space import LocalSpace
 from waggle.sync import replication_status, wire
 from waggle.sync.git_sync import Report
 from waggle.sync.gossip import AddressedRequest, Gossip
@@ -22,10 +23,6 @@ from waggle.sync.peer import MessageTopic, Peer, PeerEvent, SpaceQuery
 from waggle.sync.replication_status import Acknowledgement
 from waggle.sync.wire import TOPIC_HELLO, TOPIC_LINES, TOPIC_PRESENCE, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings
-
-if TYPE_CHECKING:
-    from waggle.space import LocalSpace
-
 
 DaemonEventKind: TypeAlias = Literal[
     "open", "here", "gone", "heard", "synced", "trouble", "warning", "closed"

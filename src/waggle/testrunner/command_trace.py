@@ -18,12 +18,11 @@ from waggle.testrunner import path_classifier, script_deps
 from waggle.testrunner.ecosystems.inspection import makefiles, package_scripts
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
 from waggle.testrunner.file_tree import FileTree
-from waggle.testrunner.relative_paths import prepend_cd
+from waggle.testrunner.relative_paths import PATH_WORD, prepend_cd
 
 ROUNDS_MAX = 8
 """Maximum number of tracing rounds. Each round follows the command lines found by the previous one.
 """
-_WORD = re.compile(r"[\w.@+/-]+")
 _MENTION = re.compile(
     r"^[ \t]*#.*|\b(?:which|command -v) [\w.-]+|\$\((?:warning|info|error) (?!.*shell).*"
     r"|\becho (?:\"[^\"$`\n]*\"|'[^'\n]*')[ \t]*$",
@@ -115,7 +114,7 @@ def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
 
 
 def _list_mentioned_directories(text: str) -> frozenset[str]:
-    paths = {posixpath.normpath(word) for word in _WORD.findall(text)}
+    paths = {posixpath.normpath(word) for word in PATH_WORD.findall(text)}
     return frozenset({"", *paths}.union(*map(list_parent_dirs, paths)))
 
 

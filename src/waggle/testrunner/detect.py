@@ -19,7 +19,7 @@ from waggle.testrunner.check_trace import (
     mark_as_checks,
     split_script,
 )
-from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
 from waggle.testrunner.ecosystems.base import Ecosystem, TestCommand
 from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
 from waggle.testrunner.path_classifier import is_test_path
@@ -31,7 +31,6 @@ PACKAGES_MAX = 100
 """Maximum number of directories that are searched for tests, shallowest first."""
 FILES_READ_MAX = 50
 """Maximum number of files that are read to check whether they contain tests."""
-_MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 _TEST_FILE = re.compile(
     r"(?:^|/)(?:tests?[._-][^/]*|[^/]*[._-](?:tests?|spec)|[^/]*(?:Tests?|Spec|TestCase))\.\w+$"
 )
@@ -69,7 +68,7 @@ def find_package_tests(
     code.
     """
     for top in iterate_ancestors(near):
-        if (not top or project.enter(top).find_existing(*_MARKERS)) and (
+        if (not top or project.enter(top).find_existing(*MARKERS)) and (
             found := _find_tests_below(project, top, setup, tracked or project.files)
         ):
             return found
@@ -114,7 +113,7 @@ def _find_tests_below(
 
 def _list_package_dirs(top: str, paths: Collection[str]) -> list[str]:
     """Return `top` and the packages below it: parents first, and examples and the like last."""
-    directories = {os.path.dirname(path) for path in paths if os.path.basename(path) in _MARKERS}
+    directories = {os.path.dirname(path) for path in paths if os.path.basename(path) in MARKERS}
     below = [
         name for name in directories - {top} if is_within(name, top) and not is_skipped_path(name)
     ]

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
 from waggle.testrunner.ecosystems.inspection.checks import DATABASE_CLIENT
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.path_classifier import (
@@ -24,7 +24,6 @@ from waggle.testrunner.path_classifier import (
     is_test_path,
 )
 
-_MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
 _FILE_CHECK = re.compile(
     r"[\s!({}]*(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
@@ -94,7 +93,7 @@ class PackageLayout:
         self._packages = {
             posixpath.dirname(path)
             for path in classifier.paths
-            if posixpath.basename(path) in _MARKERS and not _is_harness_marker(path)
+            if posixpath.basename(path) in MARKERS and not _is_harness_marker(path)
         }
         self._tests: dict[str, list[str]] = defaultdict(list)
         for path in sorted(classifier.paths):

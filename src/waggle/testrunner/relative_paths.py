@@ -10,16 +10,15 @@ import re
 import shlex
 from collections.abc import Iterator
 
-from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
 
 _LEADING_CD = re.compile(r"\s*\(?\s*(?:cd|pushd)\s+([^\s;&|)]+)")
-_WORD = re.compile(r"[\w.@+/-]+")
-_TASK_RUNNERS = [
+PATH_WORD = re.compile(r"[\w.@+/-]+")
+TASK_RUNNERS = [
     (re.compile(rf"\b{program}\b"), files)
     for ecosystem in ECOSYSTEMS
     for program, files in ecosystem.task_runners
 ]
-_MARKERS = tuple(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 _BACKGROUND_OPERATOR = re.compile(r"(?<!&)&(?!&)")
 """A command that runs in the background. A preceding `cd` would apply to it alone."""
 
@@ -33,8 +32,8 @@ def infer_command_dir(command: str, root: str, directory: str) -> str:
     """
     ancestors = list(iterate_ancestors(directory))
     cd_target = parse_leading_cd(command)
-    arguments = [cd_target] if cd_target else _WORD.findall(command)
-    if any(_contains_any_file(root, ancestor, *_MARKERS) for ancestor in ancestors[:-1]):
+    arguments = [cd_target] if cd_target else PATH_WORD.findall(command)
+    if any(_contains_any_file(root, ancestor, *MARKERS) for ancestor in ancestors[:-1]):
         # Inside a subproject, `test` is a subcommand of its tools, so a directory of that name
         # further up is irrelevant.
         arguments = [word for word in arguments if cd_target or "/" in word or "." in word]
@@ -49,7 +48,7 @@ def infer_command_dir(command: str, root: str, directory: str) -> str:
         if all(_contains_any_file(root, ancestor, word) for word in existing)
     ]
     required_files = [
-        files for program, files in _TASK_RUNNERS if not cd_target and program.search(command)
+        files for program, files in TASK_RUNNERS if not cd_target and program.search(command)
     ]
     runnable = (
         ancestor

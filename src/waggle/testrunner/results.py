@@ -15,7 +15,7 @@ from msgspec import Struct, field, structs
 TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
 """The outcome of a test. The prefix x marks a test that is expected to fail."""
 NAME_CHARS_MAX = 200
-_WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
+WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 PASSING = frozenset({"passed", "xpassed"})
 _NEUTRAL_TRANSITIONS = {("failed", "failed"), ("xfailed", "failed"), ("xfailed", "xfailed"),
               ("xpassed", "xfailed")}  # fmt: skip
@@ -67,7 +67,7 @@ def build_results(
         outcomes_by_name[name[:NAME_CHARS_MAX]].append(outcome)
     outcomes: dict[str, TestOutcome] = {}
     for name, repeats in sorted(outcomes_by_name.items()):
-        for repetition, outcome in enumerate(sorted(repeats, key=_WORST_FIRST.index), 1):
+        for repetition, outcome in enumerate(sorted(repeats, key=WORST_FIRST.index), 1):
             outcomes[name if repetition == 1 else f"{name} ({repetition})"] = outcome
     failing = tuple(name for name, outcome in outcomes.items() if outcome == "failed")
     ran = sum(outcome != "skipped" for outcome in outcomes.values())

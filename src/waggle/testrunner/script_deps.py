@@ -15,19 +15,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.path_classifier import PROSE_FILE_NAME, SOURCE_SUFFIXES, is_test_path
-from waggle.testrunner.relative_paths import parse_leading_cd
+from waggle.testrunner.relative_paths import PATH_WORD, TASK_RUNNERS, parse_leading_cd
 
 DEPTH_MAX = 4
 SCRIPTS_READ_MAX = 200
 """Maximum number of scripts that are read."""
-_TASK_RUNNERS = [
-    (re.compile(rf"\b{program}\b"), files)
-    for ecosystem in ECOSYSTEMS
-    for program, files in ecosystem.task_runners
-]
 _INTERPRETERS = "|".join(program for ecosystem in ECOSYSTEMS for program in ecosystem.interpreters)
 _RUNNERS = "|".join(runner for ecosystem in ECOSYSTEMS for runner in ecosystem.runners)
-_WORD = re.compile(r"[\w.@+/-]+")
 _SHELL_SUFFIXES = (".sh", ".bash", ".zsh", ".fish", ".mk", ".ps1", ".bat", ".cmd")
 _EXECUTED_FILE = re.compile(
     rf"(?:^|[\s;&|('\"`/])(?:{_INTERPRETERS}|sh|bash|zsh|source|include|\.)"
@@ -127,7 +121,7 @@ def find_grepped_or_executed_files(
     for directory, text in texts:
         for names, arguments in (
             (inspected, _extract_arguments(_SEARCHED_OR_CAPTURED, text)),
-            (others, _WORD.findall(_SEARCHED_OR_CAPTURED.sub(" ", text))),
+            (others, PATH_WORD.findall(_SEARCHED_OR_CAPTURED.sub(" ", text))),
         ):
             names.update(
                 posixpath.normpath(posixpath.join(start, word))
@@ -149,7 +143,7 @@ class _ScriptTracer:
 
     def find_referenced_files(self, text: str, directory: str) -> Iterator[str]:
         """Yield the files that the commands in `text`, run in `directory`, depend on."""
-        for program, files in _TASK_RUNNERS:
+        for program, files in TASK_RUNNERS:
             if program.search(text):
                 yield from self._resolve_files(files, directory)
         rest = _INCLUDED.sub(" ", _SEARCHED_OR_CAPTURED.sub(" ", text))
@@ -166,7 +160,7 @@ class _ScriptTracer:
         )
 
     def _find_named_scripts(self, text: str, directory: str) -> set[str]:
-        arguments = _WORD.findall(text)
+        arguments = PATH_WORD.findall(text)
         # A script may locate its own directory: "$(dirname "$0")/lib.sh".
         names = map(posixpath.basename, arguments)
         by_basename = {self._scripts[name] for name in names if name in self._scripts}
@@ -196,7 +190,7 @@ def is_script(path: str) -> bool:
 
 def _extract_arguments(pattern: re.Pattern[str], text: str) -> list[str]:
     groups = ("".join(filter(None, match.groups())) for match in pattern.finditer(text))
-    return [word for group in groups for word in _WORD.findall(group)]
+    return [word for group in groups for word in PATH_WORD.findall(group)]
 
 
 def _list_possible_paths(word: str, directory: str) -> set[str]:

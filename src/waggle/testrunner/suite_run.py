@@ -14,7 +14,6 @@ from waggle.testrunner.results import PASSING, TestOutcome, TestResults
 from waggle.testrunner.settings import Excuses
 
 _NOT_RUN = frozenset({"skipped", "xfailed"})
-_WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 
 
 class CommandResult(Struct, frozen=True, kw_only=True):
@@ -117,7 +116,9 @@ def build_suite_run(commands: Mapping[str, CommandResult]) -> SuiteRun:
     outcomes: dict[str, TestOutcome] = {}
     for command, result in commands.items():
         for name, outcome in _list_outcomes(command, result).items():
-            outcomes[name] = min(outcome, outcomes.get(name, outcome), key=_WORST_FIRST.index)
+            outcomes[name] = min(
+                outcome, outcomes.get(name, outcome), key=results.WORST_FIRST.index
+            )
     return SuiteRun(commands=commands, outcomes=outcomes)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 
@@ -18,6 +18,7 @@ from waggle.commands.verdict_text import (
 )
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
+from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import Verdict
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
@@ -29,9 +30,6 @@ from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import status_cache
-
-if TYPE_CHECKING:
-    from waggle.ranking.ballot import BallotCandidate
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 

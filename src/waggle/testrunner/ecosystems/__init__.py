@@ -30,3 +30,7 @@ ECOSYSTEMS: tuple[Ecosystem, ...] = (
     PYTHON, DENO, NODE, RUST, GO, JAVA, RUBY, PHP, MAKE, GENERIC,
 )  # fmt: skip
 """Test commands are detected in this order."""
+
+
+MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
+"""The names of the files that mark the root of a project."""
