@@ -7,15 +7,16 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
-from waggle.state.runs import EndStatus
+from waggle.state.runs import EndStatus, WorkPhase
 from waggle.utils.model import Model
 
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
     "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
-    "report_ignored", "serving", "set_up", "started", "stopped", "synced", "target", "tested",
-    "testing", "tests", "took_over", "trouble", "unfinished", "unfit", "waiting", "warning",
+    "report_ignored", "reviewing", "serving", "set_up", "started", "stopped", "synced", "target",
+    "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit", "waiting",
+    "warning",
 ]  # fmt: skip
 
 
@@ -36,6 +37,9 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The number of tests that ran, if the runner reports it. Self-reported while an agent runs."""
     fails: int | None = None
     duration_ms: int | None = None
+    tokens: int | None = None
+    """What the agent has used so far, if its client reports it."""
+    cost_microusd: int | None = None
     status: EndStatus | None = None
     verdict: str | None = None
     """At the end of a worker's run: the kind of its candidate's verdict."""
@@ -49,6 +53,13 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Where `waggle try` serves the candidate."""
 
 
+PHASE_BY_EVENT: dict[EventName, WorkPhase] = {
+    "planned": "setup",
+    "started": "agent",
+    "checking": "tests",
+    "reviewing": "review",
+}
+"""The phase that each event of a run begins."""
 _STATUS_LABELS = {
     "empty": "no changes",
     "held": "quarantined",

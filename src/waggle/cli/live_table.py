@@ -1,4 +1,4 @@
-"""Race progress: a live table on a terminal, and plain lines otherwise."""
+"""The progress of a race or a queue run: a live table on a terminal, and plain lines otherwise."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from waggle.agents.events import Event, format_run_status
+from waggle.agents.events import PHASE_BY_EVENT, Event, format_run_status
+from waggle.agents.races.running import PHASE_LABELS, format_usage
 from waggle.system import print_line
-from waggle.utils.text import replace_control_chars, sanitize_line
+from waggle.utils.text import format_duration, replace_control_chars, sanitize_line, shorten_id
 
 _STYLES = {
     "running": "cyan",
@@ -50,6 +51,9 @@ class RunRow:
         self.checks: list[Event] = []
         self.activity = ""
         """What the agent is doing, or why it ended."""
+        self.usage = ""
+        self.task = ""
+        """The task's id and title, if agents are working on several tasks."""
 
     def apply_event(self, event: Event, now: float) -> None:
         """Update the row for an event at `now`, in monotonic seconds."""
@@ -57,6 +61,7 @@ class RunRow:
             self.state, self.started_s = "running", now
         elif event.event == "doing":
             self.activity = event.message or ""
+            self.usage = format_usage(event.tokens, event.cost_microusd)
         elif event.event == "ended":
             self.state = self.end_state = event.status or "done"
             self.duration_s = (event.duration_ms or 0) / 1000
@@ -74,8 +79,8 @@ class RunRow:
     def format_elapsed(self, now: float) -> str:
         """Return how long the agent has been working."""
         if self.duration_s is not None:
-            return f"{self.duration_s:.0f} s"
-        return "" if self.started_s is None else f"{now - self.started_s:.0f} s"
+            return format_duration(self.duration_s)
+        return "" if self.started_s is None else format_duration(now - self.started_s)
 
     @property
     def test_summary(self) -> str:
@@ -92,8 +97,10 @@ class RunRow:
 class LiveTable:
     """A live terminal table of a race, with one row for each agent."""
 
+    headings: tuple[str, ...] = ("agent", "state", "time", "tests", "cost")
+
     def __init__(self, console: Console) -> None:
-        self.rows: dict[int, RunRow] = {}
+        self.rows: dict[tuple[str, int], RunRow] = {}
         self.phases: list[RunRow] = []
         self.console = console
         # The table is transient because the final report repeats what matters on one screen.
@@ -112,7 +119,7 @@ class LiveTable:
             for line in _format_event_lines(event):
                 self.console.print(Text(line, style=_STYLES.get(event.event, "")))
             return
-        row = self.rows.setdefault(event.slot, RunRow(event.agent or ""))
+        row = self.rows.setdefault((event.task, event.slot), RunRow(event.agent or ""))
         if event.event == "planned" and event.status:
             row.state = event.status
         row.apply_event(event, time.monotonic())
@@ -136,23 +143,53 @@ class LiveTable:
         # A heading that is drawn while the first message is printed would end up on its line.
         has_rows = bool(self.phases or self.rows)
         table = Table(box=None, pad_edge=False, width=width, show_header=has_rows)
-        for heading in ("agent", "state", "time", "tests"):
+        for heading in self.headings:
             table.add_column(heading, no_wrap=True)
         table.add_column("activity", no_wrap=True, overflow="ellipsis", ratio=1)
         now = time.monotonic()
         for row in (*self.phases, *(row for _, row in sorted(self.rows.items()))):
+            cells = {  # Text keeps brackets from being read as markup
+                "task": Text(sanitize_line(row.task, width // 3)),
+                "agent": Text(sanitize_line(row.agent, 24)),
+                "state": Text(format_run_status(row.state), style=_STYLES.get(row.state, "")),
+                "time": Text(row.format_elapsed(now)),
+                "tests": Text(row.test_summary),
+                "cost": Text(row.usage),
+            }
             table.add_row(
-                Text(sanitize_line(row.agent, 24)),  # Text keeps brackets from being read as markup
-                Text(format_run_status(row.state), style=_STYLES.get(row.state, "")),
-                row.format_elapsed(now),
-                row.test_summary,
-                Text(sanitize_line(row.activity)),
+                *(cells[name] for name in self.headings), Text(sanitize_line(row.activity))
             )
         return table
 
     def finish(self) -> None:
         """Stop the live display and release the terminal."""
         self.live.stop()
+
+
+class QueueTable(LiveTable):
+    """A live table of a worker's running agents, below a line for each event."""
+
+    headings = ("task", "agent", "state", "time", "cost")
+
+    def __init__(self, print_event: Callable[[Event, Callable[[str], None]], None]) -> None:
+        self._print_event = print_event
+        super().__init__(Console())
+
+    def handle_event(self, event: Event) -> None:
+        """Print `event`, and add, update or remove the row of its run."""
+        self._print_event(event, lambda line: self.console.print(Text(line), soft_wrap=True))
+        key = event.task, event.slot or 0
+        if event.event == "ended":
+            self.rows.pop(key, None)
+        elif event.event == "stopped":
+            self.rows = {other: row for other, row in self.rows.items() if other[0] != event.task}
+        elif phase := PHASE_BY_EVENT.get(event.event):
+            row = self.rows.setdefault(key, RunRow(event.agent or ""))
+            row.task = f"{shorten_id(event.task)} {event.title}"
+            row.state, row.activity = PHASE_LABELS[phase], ""
+            row.started_s = row.started_s or time.monotonic()
+        elif event.event == "doing" and key in self.rows:
+            self.rows[key].apply_event(event, time.monotonic())
 
 
 def _format_event_lines(event: Event) -> Iterator[str]:

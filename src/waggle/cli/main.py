@@ -249,6 +249,11 @@ def _create_event_listener(
     operation: AnyOperation, *, as_json: bool
 ) -> tuple[Callable[[Event], None], Callable[[], None]]:
     """Return an event listener (JSON lines, live table or plain lines) and its finalizer."""
+    if operation.name == "work" and not as_json and sys.stdout.isatty():
+        from waggle.cli.live_table import QueueTable
+
+        table = QueueTable(_print_daemon_or_queue_event)
+        return table.handle_event, table.finish
     if operation.progress_style == "events" and not as_json:
         return _print_daemon_or_queue_event, lambda: None
     if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
@@ -266,24 +271,20 @@ def _create_event_listener(
     return create_race_listener(brief=operation.name == "demo")
 
 
-_NOISY_EVENTS = frozenset({"doing", "checkpoint", "checking", "check"})
+_NOISY_EVENTS = frozenset({"doing", "checkpoint", "check", "planned"})
 """Step-by-step agent activity, which is too verbose to print for a whole queue run."""
+_EVENT_LABELS = {"checking": "testing", "reviewing": "review", "going_on": "resumed"}
 
 
-def _format_agent_name(name: str) -> str:
-    """Spell out the number that distinguishes the runs of one agent on a task, as in `codex.2`."""
-    agent, _, number = name.rpartition(".")
-    return f"{agent} (run {number})" if agent and number.isdecimal() else name
-
-
-def _print_daemon_or_queue_event(event: Event) -> None:
+def _print_daemon_or_queue_event(event: Event, write: Callable[[str], None] = print_line) -> None:
     """Print one line for an event of the sync daemon or a queue run."""
     if event.event in _NOISY_EVENTS:
         return
     if event.event == "page":
-        print_line(event.message or "")
+        write(event.message or "")
         return
     label = _get_run_outcome_label(event) if event.event == "ended" else event.event
+    label = _EVENT_LABELS.get(label, label)
     # The test output below a failure's first line is meant for the next agent.
     message = (
         (event.message or "").partition("\n")[0] if event.verdict == "failed" else event.message
@@ -291,12 +292,12 @@ def _print_daemon_or_queue_event(event: Event) -> None:
     if event.event == "tests" and event.command:
         message = f"{sanitize_line(event.command)} ({message})"
     parts = (
-        event.agent and _format_agent_name(event.agent),
+        event.agent,
         event.title and sanitize_line(event.title, 60),
         message,
     )
     details = ": ".join(filter(None, parts))
-    print_line(
+    write(
         replace_control_chars(
             f"{system.format_current_time()}  {label.replace('_', ' '):<8} {details}"
         )

@@ -23,6 +23,7 @@ usage limit or a login), and a resumed race restarts it.
 """
 RunStatus = Literal[EndStatus, "unfinished"]
 """An end status, or `unfinished` for a run that has not ended."""
+WorkPhase = Literal["setup", "agent", "tests", "review"]
 
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -85,6 +86,17 @@ class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The tokens that the cost does not cover, because the client has not priced them."""
 
 
+class RunPhase(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A run has entered a phase, so that other devices can show it."""
+
+    KIND: ClassVar[str] = "run.phase"
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    task: Id
+    slot: Annotated[int, Meta(ge=1, le=9999)]
+    phase: Literal[WorkPhase, "over"]
+    """`over` follows the tests of a race, which run after the run's end is recorded."""
+
+
 class Run(Struct, frozen=True, kw_only=True):
     """A run as stored in the view. `status` is None until it has ended."""
 
@@ -126,8 +138,8 @@ class RunFold:
     """The fold of runs: the first plan and the latest end and usage of each run."""
 
     name = "runs"
-    version = 4
-    kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunUsage)
+    version = 5
+    kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
   command TEXT NOT NULL, model TEXT, vendor TEXT, base TEXT, stood_on TEXT, refits TEXT,
@@ -138,6 +150,9 @@ CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL
   cost_microusd INTEGER, model TEXT, session TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
 CREATE INDEX run_end_paused ON run_end(status) WHERE status = 'paused';
+CREATE TABLE run_phase(task TEXT, replica TEXT, slot INTEGER, phase TEXT, at INTEGER NOT NULL,
+  PRIMARY KEY(task, replica, slot, phase)) WITHOUT ROWID;
+CREATE INDEX run_phase_at ON run_phase(at);
 CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
   cost_microusd INTEGER, unpriced_tokens INTEGER NOT NULL, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
@@ -145,6 +160,7 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
     digest_queries_by_table: Mapping[str, str] = {
         "run_plan": "SELECT * FROM run_plan ORDER BY task, replica, slot",
         "run_end": "SELECT * FROM run_end ORDER BY task, replica, slot",
+        "run_phase": "SELECT * FROM run_phase ORDER BY task, replica, slot, phase",
         "run_usage": "SELECT * FROM run_usage ORDER BY task, replica, slot",
     }
 
@@ -166,6 +182,9 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
                      body.duration_ms, body.candidate, body.note, body.until, body.tokens,
                      body.cost_microusd, body.model, body.session, entry.at),
                 )  # fmt: skip
+            elif isinstance(body, RunPhase):
+                row = body.task, entry.replica, body.slot, body.phase, entry.at
+                tables.db.execute(_UPSERT_PHASE, row)
             elif isinstance(body, RunUsage):
                 amounts = body.tokens, body.cost_microusd, body.unpriced_tokens
                 tables.db.execute(
@@ -186,12 +205,15 @@ _UPSERT_END = build_upsert_sql(
 _UPSERT_USAGE = build_upsert_sql(
     "run_usage", "task, replica, slot", "tokens, cost_microusd, unpriced_tokens, at"
 )
+_UPSERT_PHASE = build_upsert_sql("run_phase", "task, replica, slot, phase", "at")
 RUN_FOLD = RunFold()
 
 
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW run_plan AS SELECT * FROM main.run_plan WHERE replica || '/' || name = viewer();
 CREATE TEMP VIEW run_end AS SELECT * FROM main.run_end
+  WHERE (task, replica, slot) IN (SELECT task, replica, slot FROM temp.run_plan);
+CREATE TEMP VIEW run_phase AS SELECT * FROM main.run_phase
   WHERE (task, replica, slot) IN (SELECT task, replica, slot FROM temp.run_plan);
 CREATE TEMP VIEW run_usage AS SELECT * FROM main.run_usage
   WHERE (task, replica, slot) IN (SELECT task, replica, slot FROM temp.run_plan);
@@ -296,6 +318,40 @@ def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
     return [
         PlannedRun(**{**record, "stood_on": _decode_ids(record["stood_on"])}) for record in records
     ]
+
+
+class OpenRun(Struct, frozen=True):
+    """A run whose latest phase has not ended. It may have been killed."""
+
+    task: str
+    replica: str
+    slot: int
+    name: str
+    is_race: int
+    phase: WorkPhase
+    phase_at: int
+    started_at: int
+    tokens: int | None
+    cost_microusd: int | None
+
+
+def list_open_runs(db: sqlite3.Connection, since_ms: int, task: str | None) -> list[OpenRun]:
+    """Return the runs whose current phase began since `since_ms`, in planning order."""
+    rows = db.execute(
+        """SELECT task, replica, slot, p.name, p.stood_on IS NULL, h.phase, h.at,
+          CASE h.phase WHEN 'setup' THEN h.at ELSE coalesce((SELECT at FROM run_phase WHERE
+            (task, replica, slot, phase) = (h.task, h.replica, h.slot, 'agent')), h.at) END,
+          u.tokens, u.cost_microusd
+        FROM run_phase h JOIN run_plan p USING (task, replica, slot)
+        LEFT JOIN run_end e USING (task, replica, slot)
+        LEFT JOIN run_usage u USING (task, replica, slot)
+        WHERE h.at >= ?1 AND (?2 IS NULL OR task = ?2) AND h.phase <> 'over'
+          AND h.at > coalesce(e.at, 0) AND h.at = (SELECT max(at) FROM run_phase
+            WHERE (task, replica, slot) = (h.task, h.replica, h.slot))
+        ORDER BY p.at, replica, slot""",
+        (make_timestamp(since_ms), task),
+    )
+    return [OpenRun(*row) for row in rows]
 
 
 class Usage(Struct, frozen=True):

@@ -207,13 +207,13 @@ def test_status_fits_on_one_screen(result: StatusShape) -> None:
     assert all(len(line) <= COLUMNS for line in text)
 
 
-def test_failing_remote_takes_no_extra_line(world: World, space: LocalSpace) -> None:
+def test_only_a_failing_remote_takes_a_line(world: World, space: LocalSpace) -> None:
     def count_lines(trouble: str | None) -> int:
         remote = RemoteShape(name="origin", own=9, takes=True, logs=1, synced=None, trouble=trouble)
         result = msgspec.structs.replace(run_status(world, space), remotes=[remote])
         return len(list(status.show(result)))
 
-    assert count_lines("unreachable") == count_lines(None)
+    assert count_lines("unreachable") == count_lines(None) + 1
 
 
 def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
@@ -252,10 +252,12 @@ def test_quarantined_entries_are_shown(workspace: Workspace) -> None:
 def test_missing_copies_are_mentioned_only_if_there_is_a_remote(workspace: Workspace) -> None:
     workspace.waggle("init")
     workspace.waggle("task", "add", "Fix it")
-    assert "only on this device" not in workspace.waggle("status").out
+    assert "remote" not in workspace.waggle("status").out
     workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
     text = workspace.waggle("status").out
-    assert "stored only on this device\n  `waggle sync` copies the log to your remote\n" in text
+    assert "not on your remote yet: `waggle sync`" in text
+    assert "entr" not in text, "statistics are for --verbose"
+    assert "stored only on this device" in workspace.waggle("status", "--verbose").out
 
 
 def test_removed_remote_is_no_longer_shown(workspace: Workspace, tmp_path: Path) -> None:
@@ -265,11 +267,11 @@ def test_removed_remote_is_no_longer_shown(workspace: Workspace, tmp_path: Path)
     workspace.waggle("init")
     workspace.waggle("task", "add", "Fix it")
     workspace.waggle("sync")
-    text = workspace.waggle("status").out
+    text = workspace.waggle("status", "--verbose").out
     assert "remote backup" in text
     assert "not syncing in the background" in text
     workspace.git("remote", "remove", "backup")
-    assert "backup" not in workspace.waggle("status").out
+    assert "backup" not in workspace.waggle("status", "--verbose").out
 
 
 # --- last sync with each remote ----------------------------------------------------------------

@@ -49,7 +49,7 @@ from waggle.state.query_costs import AskEnd
 from waggle.state.registry import FOLDS
 from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
-from waggle.state.runs import Checkpoint, RunEnd, RunPlan, RunUsage
+from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.utils.ids import REPLICA_CHARS, derive_replica_id
@@ -412,6 +412,11 @@ def _end(world: EntryGenerator) -> RunEnd:
     return RunEnd(task=world.task(), slot=slot, status=status, tokens=3, cost_microusd=cost)
 
 
+def _run_phase(world: EntryGenerator) -> RunPhase:
+    phase = world.random.choice(("setup", "agent", "tests", "over"))
+    return RunPhase(task=world.task(), slot=world.random.randrange(1, 3), phase=phase)
+
+
 def _run_usage(world: EntryGenerator) -> RunUsage:
     slot, cost = world.random.randrange(1, 3), world.random.choice((None, 20))
     return RunUsage(task=world.task(), slot=slot, tokens=2, cost_microusd=cost)
@@ -583,6 +588,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     Checkpoint: _checkpoint,
     RunPlan: _plan,
     RunEnd: _end,
+    RunPhase: _run_phase,
     RunUsage: _run_usage,
     AskEnd: _answer_end,
     Remark: _remark,

@@ -3,6 +3,7 @@
 race           runs several agents on one task
 orchestration  runs a race from synchronous code, until it ends or is stopped
 race_status    which races are running, interrupted or unfinished
+running        the agents that are running now, in races and queues
 run_planning   plans the runs of a race
 stop_requests  holds a race's lock, and serves requests to stop it or one of its runs
 disk_usage     the disk space that races use

@@ -6,14 +6,17 @@ is best effort: if it cannot be written, the work continues. `timeline` reads it
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Callable, Iterator
 
 import msgspec
 
-from waggle.agents.events import Event
+from waggle.agents.events import PHASE_BY_EVENT, Event
 from waggle.errors import WaggleError
-from waggle.space import LocalSpace
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.runs import RunPhase, list_open_runs
 from waggle.utils.files import write_private_file
 from waggle.utils.text import sanitize_line
 
@@ -29,21 +32,50 @@ class LoggedEvent(Event, frozen=True, kw_only=True, omit_defaults=True):
 
     at_ms: int
     """Unix time in milliseconds."""
+    pid: int = 0
+    """The process of the race or worker."""
 
 
 def wrap_with_event_log(
     space: LocalSpace, on_event: Callable[[Event], None]
 ) -> Callable[[Event], None]:
-    """Return a listener that logs each event in its task's directory and then calls `on_event`."""
+    """Return a listener that logs each event in its task's directory and then calls `on_event`.
+
+    Only the phases of runs go into the permanent log, which other devices read.
+    """
+    phases: dict[tuple[str, int], str | None] = {}
+
+    def record_phase(event: Event, slot: int) -> None:
+        is_over = event.event in {"check", "unfinished"}
+        phase = "over" if is_over else PHASE_BY_EVENT.get(event.event)
+        if event.event == "ended":
+            phases.pop((event.task, slot), None)
+        # A resumed race also announces the runs that have already ended.
+        elif phase and phase != phases.get((event.task, slot)) and event.status in {None, "paused"}:
+            phases[event.task, slot] = phase
+            body = RunPhase(task=event.task, slot=slot, phase=phase)
+            with contextlib.suppress(WaggleError):  # on a full disk, the agent matters more
+                space.append(Draft(body=body), Agent(name=event.agent or "waggle"))
 
     def log_and_forward(event: Event) -> None:
         if event.task:
             _append_event(
                 space.get_run_path(event.task, EVENTS_FILE), event, space.runtime.now_ms()
             )
+        if event.slot is not None:
+            record_phase(event, event.slot)
         on_event(event)
 
     return log_and_forward
+
+
+def close_phases(space: LocalSpace, task: str) -> None:
+    """Tell other devices that this one's race on `task` has ended, even if its runs have not."""
+    with contextlib.suppress(WaggleError):  # this must not hide why the race ended
+        for run in list_open_runs(space.refresh_view(), 0, task):
+            if run.replica == space.replica and run.is_race:
+                body = RunPhase(task=task, slot=run.slot, phase="over")
+                space.append(Draft(body=body), Agent(name=run.name))
 
 
 def _append_event(path: str, event: Event, now_ms: int) -> None:
@@ -51,7 +83,7 @@ def _append_event(path: str, event: Event, now_ms: int) -> None:
     fields |= {"task": "", "title": None, "log": None}  # implied by the file's location
     if event.message is not None:
         fields["message"] = sanitize_line(event.message)
-    row = msgspec.json.encode(LoggedEvent(**fields, at_ms=now_ms)) + b"\n"
+    row = msgspec.json.encode(LoggedEvent(**fields, at_ms=now_ms, pid=os.getpid())) + b"\n"
     try:
         fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
         try:

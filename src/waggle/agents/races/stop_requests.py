@@ -14,6 +14,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Literal
 
+from waggle.agents.races.event_log import close_phases
 from waggle.agents.races.race_status import IN_PROGRESS_MARKER, lock_race
 from waggle.space import LocalSpace
 from waggle.utils.files import write_private_file
@@ -84,4 +85,5 @@ async def hold_race(
             yield
         finally:
             server.cancel()
+            close_phases(space, task)
             await asyncio.wait({server})

@@ -552,7 +552,10 @@ class AttemptRunner:
     def _emit_activity(self, activity: str) -> None:
         passed, total = self.conversation.reader.pass_count or (None, None)
         fails = total - passed if total is not None and passed is not None else None
-        self._emit("doing", message=activity, tests=total, fails=fails)
+        tokens, cost = self.conversation.tokens, self.conversation.cost_microusd
+        self._emit(
+            "doing", message=activity, tests=total, fails=fails, tokens=tokens, cost_microusd=cost
+        )
 
     def _emit_checkpoint(self, n: int, size: int) -> None:
         self._emit("checkpoint", n=n, size=size)

@@ -110,6 +110,7 @@ def _select_checks(device: DeviceState) -> tuple[_DeviceCheck, ...]:
         *local,
         store.check_key,
         logs.check_clock,
+        logs.check_log_size,
         logs.check_unsealed,
         logs.check_ref,
         logs.check_mirror,

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.commands import verdict_text
 from waggle.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
 from waggle.commands.landing.untrusted import (
@@ -32,7 +33,17 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
 SHOWN_MAX = 10
-STATES = ("failed", "needs_input", "review", "running", "ready", "waiting", "done", "dropped")
+STATES = (
+    "failed",
+    "needs_input",
+    "review",
+    "stopped",
+    "running",
+    "ready",
+    "waiting",
+    "done",
+    "dropped",
+)
 _STATE_NAMES = {
     "dropped": "dropped or removed",
     "review": "in review",
@@ -173,7 +184,8 @@ def _build_task_status_model(
     candidate = queue.candidates.get(scheduled.candidate or "")
     reason = scheduled.reason
     if scheduled.state == "running":
-        reason = format_writer(reason, space.replica)
+        agents = map(format_running_details, list_running_agents(space, task))
+        reason = "; ".join(agents) or format_writer(reason, space.replica)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
     elif scheduled.state == "waiting" and not reason:

@@ -16,7 +16,6 @@ from waggle.agents.races.race import Failure
 from waggle.commands.results.output import (
     CandidateShape,
     Choice,
-    build_display_names,
     format_denied_hosts,
     format_headline,
     format_reverted_files,
@@ -132,11 +131,11 @@ def format_race(result: RaceResult) -> Iterator[str]:
 def _format_ranks(result: RaceResult) -> Iterator[str]:
     choice, runs = result.choice, {run.candidate: run for run in result.runs if run.candidate}
     shown = choice.places[:MAX_RANKS_SHOWN]
-    names = build_display_names(place.candidate for place in choice.places)
-    name_width = max((len(names[place.candidate.id]) for place in shown), default=0)
+    names = [sanitize_line(place.candidate.author or "", 40) for place in shown]
+    name_width = max(map(len, names), default=0)
     failure_by_agent = {failure.agent: failure for failure in result.failures}
     failures = {name: failure_by_agent.get(run.agent) for name, run in runs.items()}
-    for place in shown:
+    for place, name in zip(shown, names, strict=True):
         candidate, run = place.candidate, runs.get(place.candidate.id)
         label = format_label(candidate.verdict) if candidate.verdict else ""
         details = [
@@ -145,7 +144,9 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             result.changes.get(candidate.id, ""),
             *_format_duration_and_cost(run),
         ]
-        yield _join_details(f"  {place.rank}  {names[candidate.id]:<{name_width}}  ", details)
+        yield _join_details(
+            f"  {place.rank}  {name:<{name_width}}  {shorten_id(candidate.id)}  ", details
+        )
         failed = failures.get(candidate.id)
         if failed and failed.failing:
             yield from _format_failing_tests(candidate, failed.failing)

@@ -1,7 +1,7 @@
 """The `status` command, which summarizes this replica on one screen of 24 by 80 characters.
 
-It shows where entries are stored, what needs doing and who else is active, each with the command
-that shows more.
+It shows what needs the user, what is running and what would land, each with the command that shows
+more. `--verbose` adds where the log's entries are stored.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from contextlib import suppress
 
 import msgspec
 
+from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
 from waggle.commands.context import DEFAULT_SPACE, Context
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
 from waggle.commands.landing.untrusted import (
@@ -35,6 +36,7 @@ from waggle.commands.worker.summary import (
     QueueSummary,
     WaitingTask,
     build_queue_summary,
+    format_pending_decisions,
     format_questions,
     format_queue_summary,
 )
@@ -56,6 +58,7 @@ from waggle.sync.replication_status import (
     load_acknowledgements,
     load_remote_statuses,
 )
+from waggle.utils.debug import is_debug_enabled
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
@@ -63,6 +66,7 @@ from waggle.workqueue.scheduling import leaderboard
 COLUMNS = 80
 ROWS_MAX = 3
 """How many remotes, and how many ranges of entries, the text output shows."""
+RUNNING_MAX = 10
 
 
 class RemoteShape(Model, frozen=True, kw_only=True):
@@ -160,22 +164,40 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Whether there is a remote to sync with, even if it was never used."""
     open_races: tuple[WaitingTask, ...] = ()
     """The finished races with several candidates of which none was taken, the riskiest first."""
+    running: tuple[RunningAgent, ...] = ()
+    """The attempts in progress, on this device and on others."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
+    yield from format_pending_decisions(result.work) if result.work else ()
+    yield from _format_running(result.running)
     yield from format_linked_tasks(result.forge)
     if result.work:
         yield from format_queue_summary(result.work)
     yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
     yield from format_untrusted_candidates(result.untrusted)
     for line in (
-        *_format_logs(result),
-        *_format_remotes(result.remotes),
         *_format_pending_work(result),
+        *(_format_logs(result) if is_debug_enabled() else ()),
+        *_format_remotes([item for item in result.remotes if item.trouble or is_debug_enabled()]),
     ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+
+
+def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
+    for item in running[:RUNNING_MAX]:
+        yield f"running  {shorten_id(item.task)} {sanitize_line(item.title, TITLE_CHARS_MAX)}"
+        yield f"  {format_running_details(item)}"
+        if item.last_action:
+            yield sanitize_line(f"  | {item.last_action}", COLUMNS)
+    if len(running) > RUNNING_MAX:
+        yield f"… {len(running) - RUNNING_MAX} more running: `waggle status --json`"
+    if running:
+        task = shorten_id(running[0].task)
+        watch = f"`waggle transcript {task}`, " if running[0].is_local else ""
+        yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
 
 
 def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
@@ -243,6 +265,7 @@ def status(context: Context) -> StatusShape:
         untrusted=count_untrusted_candidates(space),
         race_counts=count_race_tasks(db, context.runtime.now_ms()),
         has_remote=bool(remotes) or _has_configured_remote(space),
+        running=tuple(list_running_agents(space)),
         open_races=_list_races_with_findings(context),
     )
 
@@ -340,10 +363,6 @@ def _format_entry_locations(result: StatusShape) -> Iterator[str]:
         if part.first == part.last:
             subject = f"entry {part.first} is"
         yield f"  {subject} {location}"
-    if result.unsealed and result.remotes:
-        yield f"  `waggle sync` pushes the {format_count(result.unsealed, 'newest entry')}"
-    elif result.entries and result.has_remote and not result.remotes:
-        yield "  `waggle sync` copies the log to your remote"
 
 
 def _format_logs(result: StatusShape) -> Iterator[str]:
@@ -363,10 +382,6 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
         devices = format_count(len(other_counts), "device")
         devices += f" ({result.retired} retired)" if result.retired else ""
         yield f"others: {format_count(sum(other_counts), 'entry')} from {devices}: `waggle members`"
-    if result.held_back:
-        unaccepted = sum(result.held_back.values())
-        logs = format_count(len(result.held_back), "log")
-        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
 
 
 def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
@@ -434,6 +449,12 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
     if result.agents:
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
         yield f"agents: {counts}: `waggle members`"
+    if result.held_back:
+        unaccepted = sum(result.held_back.values())
+        logs = format_count(len(result.held_back), "log")
+        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
+    if result.has_remote and result.spread and not result.spread[-1].remotes:
+        yield "the latest records are not on your remote yet: `waggle sync`"
     if result.held:
         quarantined = format_count(result.held, "entry")
         yield f"quarantined: {quarantined} may contain secrets: `waggle held`"

@@ -235,8 +235,8 @@ def _list_paused_agents(
     return list(paused.values())
 
 
-def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
-    """Yield the queue's state, starting with what needs a person. Reasons are never truncated."""
+def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
+    """Yield what needs a person. Reasons are never truncated."""
     for task in summary.failed[:ROWS_MAX]:
         yield from verdict_text.format_heading_with_reason(
             _format_heading("failed", task), task.why
@@ -248,10 +248,14 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"  {verdict_text.format_failure_hint(summary.failed[0].task)}"
     yield from format_questions(summary.questions)
     yield from _format_reviews(summary.for_you, len(summary.held))
+
+
+def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
+    """Yield what would land, the number of tasks in each state, and the paused agents."""
     yield from _format_landing(summary)
     states = {**(Counter(summary.counts) - Counter(summary.race_counts)), "held": len(summary.held)}
     states["waiting"] = states.get("waiting", 0) - len(summary.held)
-    names = ("ready", "running", "waiting", "held", "done")
+    names = ("ready", "running", "waiting", "held", "stopped", "done")
     counts = [f"{states[name]} {name}" for name in names if states.get(name)]
     price = (
         f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"

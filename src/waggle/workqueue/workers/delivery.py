@@ -197,6 +197,7 @@ class Delivery:
         reviewer = self.context.reviews.select([self.plan.agent])
         if reviewer is None or not _may_land(gate_result.verdict):
             return None
+        self._emit("reviewing")
         space, task, runner = self.space, self.task, self.context.tests.runner
         os.makedirs(runner.directory, exist_ok=True)
         try:

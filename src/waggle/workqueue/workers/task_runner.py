@@ -143,6 +143,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             elif run.command != command_lines.abbreviate_home(plan.agent):
                 plan = replace(plan, agent=run.command)
             progress.authors.add(f"{self.space.replica}/{run.name}")
+            self.listen(Event(event="planned", task=task.id, slot=run.slot, agent=run.name))
             test_env = await self._hold_environment(run.base or plan.base, stack)
             if not is_forge_task(self.space.refresh_view(), task.id):
                 test_env = self.forge_guard.reopen_for_local_task(test_env)

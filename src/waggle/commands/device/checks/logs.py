@@ -11,6 +11,7 @@ from waggle.commands.device.checks.findings import (
     format_age,
     make_error,
     make_note,
+    make_ok,
     make_warning,
 )
 from waggle.git.subprocess_git import MissingObjectError
@@ -25,6 +26,17 @@ EXCLUDE_WAGGLE_REFSPEC = "^refs/waggle*"
 """A negative refspec that makes git skip waggle's refs."""
 MAX_SEGMENTS_CHECKED = 1000
 """How many of each log's newest segments are checked. `waggle verify` checks all."""
+
+
+def check_log_size(device: DeviceState) -> Diagnoses:
+    """Nothing has been recorded yet."""
+    for space in device.spaces:
+        entries = format_count(device.journal.get_head(space)[0], "entry")
+        others = {tip[0] for tip in device.list_verified_log_tips(space)} - {device.journal.replica}
+        logs = format_count(len(others), "other log")
+        yield make_ok(
+            "log-size", f"this device has recorded {entries} in space {space}, and has {logs}"
+        )
 
 
 def check_unsealed(device: DeviceState) -> Diagnoses:

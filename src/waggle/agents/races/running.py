@@ -1,0 +1,116 @@
+"""The agents that are running now, in races and queues, on this device and on others."""
+
+from __future__ import annotations
+
+import os
+
+from waggle.agents.races.event_log import LoggedEvent, read_events
+from waggle.agents.races.race_status import is_race_running
+from waggle.log.entry import DEVICE_CHARS
+from waggle.space import LocalSpace
+from waggle.state import claims, runs
+from waggle.state.runs import OpenRun, WorkPhase
+from waggle.state.tasks import find_task
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.model import Model
+from waggle.utils.text import format_duration
+
+PHASE_MS_MAX = 24 * 3600 * 1000
+"""A run whose phase began longer ago is not looked at, so that history costs no time."""
+PHASE_LABELS = {
+    "setup": "in setup",
+    "agent": "working",
+    "tests": "testing",
+    "review": "with the reviewer",
+}
+
+
+class RunningAgent(Model, frozen=True, kw_only=True):
+    """An attempt that is in progress."""
+
+    task: str
+    title: str
+    slot: int
+    agent: str
+    replica: str
+    """The device that runs it."""
+    is_local: bool
+    phase: WorkPhase
+    started_ms: int
+    """When the agent started, or else its setup, in milliseconds since the epoch."""
+    elapsed_ms: int
+    last_action: str = ""
+    """What the agent printed or did last. It is untrusted, and known only on its device."""
+    tokens: int | None = None
+    cost_microusd: int | None = None
+    """The cost so far, if the client reports one."""
+
+
+def list_running_agents(space: LocalSpace, task: str | None = None) -> list[RunningAgent]:
+    """Return the attempts in progress on `task` or on all tasks, oldest first.
+
+    Another device's attempt is listed as of the last sync, until it ends or its claim expires.
+    """
+    db, now_ms = space.refresh_view(), space.runtime.now_ms()
+    running = []
+    for run in runs.list_open_runs(db, now_ms - PHASE_MS_MAX, task):
+        is_local = run.replica == space.replica
+        logged = read_events(space, run.task) if is_local else ()
+        events = [event for event in logged if event.slot == run.slot]
+        if not _is_alive(space, run, events):
+            continue
+        action = next((event for event in reversed(events) if event.event == "doing"), None)
+        started_ms = timestamp_to_millis(run.started_at)
+        running.append(
+            RunningAgent(
+                task=run.task,
+                title=find_task(db, run.task).body.title,
+                slot=run.slot,
+                agent=run.name,
+                replica=run.replica,
+                is_local=is_local,
+                phase=run.phase,
+                started_ms=started_ms,
+                elapsed_ms=max(0, now_ms - started_ms),
+                last_action=(action and run.phase == "agent" and action.message) or "",
+                tokens=(action and action.tokens) or run.tokens,
+                cost_microusd=(action and action.cost_microusd) or run.cost_microusd,
+            )
+        )
+    return running
+
+
+def _is_alive(space: LocalSpace, run: OpenRun, events: list[LoggedEvent]) -> bool:
+    """Return whether `run` still has its race or worker. A killed one records no end."""
+    if run.replica == space.replica:
+        is_running = is_race_running(space, run.task)
+        if is_running or run.is_race:
+            return is_running
+    if events and events[-1].pid:
+        try:
+            os.kill(events[-1].pid, 0)
+        except OSError:  # it is gone, or its id now belongs to another user's process
+            return False
+    active = claims.group_active_claims_by_task(space.refresh_view(), space.runtime.now_ms())
+    return any(
+        claim.by.startswith(f"{run.replica}/") and claim.at <= run.phase_at
+        for claim in active.get(run.task, ())
+    )
+
+
+def format_usage(tokens: int | None, cost_microusd: int | None) -> str:
+    """Return the cost, or else the tokens, or "" if the client reports neither."""
+    if cost_microusd:
+        return f"${cost_microusd / 1_000_000:,.2f}"
+    return f"{tokens:,} tokens" if tokens else ""
+
+
+def format_running_details(item: RunningAgent) -> str:
+    """Return the agent, its device unless that is this one, its phase, time and cost."""
+    details = (
+        item.agent if item.is_local else f"{item.agent} on device {item.replica[:DEVICE_CHARS]}",
+        PHASE_LABELS[item.phase],
+        format_duration(item.elapsed_ms / 1000),
+        format_usage(item.tokens, item.cost_microusd),
+    )
+    return ", ".join(filter(None, details))

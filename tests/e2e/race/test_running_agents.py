@@ -1,0 +1,55 @@
+"""Running agents are shown on their device and on others, and only while they run."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.race.workspace import FIX, TEST, Workspace
+
+from waggle.agents.races.running import list_running_agents
+
+
+def write_waiting_agent(workspace: Workspace) -> str:
+    script = "print('reading \\x1b[2J calc.py', flush=True)\n" + workspace.wait_script("go")
+    return workspace.write_agent("slow", script + workspace.write_script("calc.py", FIX))
+
+
+def test_a_workers_agent_is_shown_until_the_worker_is_killed(workspace: Workspace) -> None:
+    remote, clone = workspace.directory / "hub.git", workspace.directory / "other"
+    workspace.json("init")
+    workspace.json("task", "add", "Polish the lantern")
+    worker = workspace.start("work", "--agent", write_waiting_agent(workspace), "--test", TEST)
+    worker.wait_for_event("doing")
+    (local,) = workspace.json("status")["running"]
+    assert (local["agent"], local["phase"], local["is_local"]) == ("slow", "agent", True)
+    text = workspace.waggle("status").out
+    assert re.match(r"running  \w{8} Polish the lantern\n  slow, working, \d+ s\n  \| read", text)
+    assert "\x1b" not in text
+
+    workspace.git("clone", "-q", "--bare", ".", str(remote))
+    workspace.git("clone", "-q", str(remote), str(clone))
+    workspace.json("sync", str(remote))
+    workspace.json("init", cwd=clone)
+    workspace.json("sync", cwd=clone)
+    (other,) = workspace.json("status", cwd=clone)["running"]
+    assert (other["phase"], other["started_ms"]) == ("agent", local["started_ms"])
+    assert (other["is_local"], other["last_action"]) == (False, "")
+
+    worker.process.kill()
+    worker.process.wait()
+    workspace.unblock("go")
+    assert workspace.json("status")["running"] == []
+
+
+def test_a_races_agent_is_shown_in_its_tests_and_not_afterwards(workspace: Workspace) -> None:
+    workspace.commit({"wait.py": workspace.wait_script("tests")})
+    test = f"grep -q + calc.py && {TEST.replace('tests/calc_exam.py', 'wait.py')}"
+    race = workspace.start("race", "go", "--agent", workspace.write_fixer(), "--test", test)
+    race.wait_for_event("checking")
+    with workspace.space() as space:
+        assert [item.phase for item in list_running_agents(space)] == ["tests"]
+        workspace.unblock("tests")
+        race.finish()
+        assert list_running_agents(space) == []
+    phases = [entry["phase"] for entry in workspace.entries("run.phase")]
+    assert phases == ["setup", "agent", "tests", "over"]
