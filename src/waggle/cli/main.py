@@ -254,8 +254,9 @@ def _create_event_listener(
 
         table = QueueTable(_print_daemon_or_queue_event)
         return table.handle_event, table.finish
-    if operation.progress_style == "events" and not as_json:
-        return _print_daemon_or_queue_event, lambda: None
+    line_printers = {"events": _print_daemon_or_queue_event, "text": _print_text}
+    if operation.progress_style in line_printers and not as_json:
+        return line_printers[operation.progress_style], lambda: None
     if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
         return _print_progress, lambda: None
     if operation.progress_style in {"nothing", "progress"}:
@@ -312,6 +313,10 @@ def _get_run_outcome_label(event: Event) -> str:
         return "paused"
     is_good = event.verdict != "failed" if event.verdict else not event.message
     return "done" if event.status == "done" and is_good else "failed"
+
+
+def _print_text(event: Event) -> None:
+    print_line("\n".join(map(replace_control_chars, (event.message or "").split("\n"))))
 
 
 def _print_progress(event: Event) -> None:

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 B = TypeVar("B", bound=Body)
 R = TypeVar("R")
-ProgressStyle = Literal["nothing", "progress", "events", "race"]
+ProgressStyle = Literal["nothing", "progress", "events", "race", "text"]
 """What is displayed while a command runs."""
 RaceAccess = Literal["freely", "its task", "own tasks", "results"]
 """What an agent in a race may do with a command.

@@ -13,7 +13,7 @@ import re
 import shutil
 import struct
 import sys
-from typing import IO
+from typing import IO, NamedTuple
 
 from waggle.utils.clock import OUTPUT_BYTES_MAX
 
@@ -104,3 +104,32 @@ def read_capped_log(log_path: str) -> bytes:
             return head + marker + file.read(KEPT_END_BYTES)
     except FileNotFoundError:
         return b""
+
+
+class LogPart(NamedTuple):
+    """The newest lines of a log."""
+
+    data: bytes
+    skipped: int
+    """The number of bytes between the requested offset and `data`."""
+    end: int
+    """The offset at which to continue reading."""
+
+
+def read_new_lines(log_path: str, offset: int, bytes_max: int, *, is_growing: bool) -> LogPart:
+    """Return the lines after `offset` that are within the last `bytes_max` bytes of a log.
+
+    If the log `is_growing`, an incomplete last line is left for the next call.
+    """
+    try:
+        with open(log_path, "rb") as file:
+            size = os.fstat(file.fileno()).st_size
+            # After `truncate_middle`, the offset no longer tells which of the last lines are new.
+            offset = offset if offset <= size else 0
+            start = file.seek(max(offset, size - bytes_max))
+            data = file.read(size - start)
+    except FileNotFoundError:
+        return LogPart(b"", 0, offset)
+    first = data.find(b"\n") + 1 if start > offset else 0
+    last = max(data.rfind(b"\n"), data.rfind(b"\r")) + 1 if is_growing else len(data)
+    return LogPart(data[first:last], start + first - offset, start + last)

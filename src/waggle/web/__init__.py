@@ -12,6 +12,7 @@
   diff_view       two candidates' changes side by side
   diff_align      aligns the lines of two diffs
   highlight       syntax highlighting
+  running_page    the cards of running agents, with their controls
   race_page       race progress and transcripts
   timeline_chart  the SVG timeline of a race
   forms           runs forms as commands

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import traceback
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 from urllib.parse import parse_qs
 
@@ -17,7 +18,7 @@ from starlette.staticfiles import StaticFiles
 
 from waggle.commands.context import Context
 from waggle.errors import WaggleError, wrap_unexpected_error
-from waggle.web import compare_page, live_updates, pages, race_page
+from waggle.web import compare_page, live_updates, pages, race_page, running_page
 from waggle.web.auth import AuthMiddleware
 from waggle.web.site import WEB_DIR, PageRequest, PageView, Site
 
@@ -29,8 +30,9 @@ PAGES: dict[str, Page] = {
     "/": pages.build_overview_page,
     "/next": pages.build_merge_queue_page,
     "/tasks": pages.build_task_board_page,
-    "/task/{task}": compare_page.build_task_page,
-    "/race/{task}": race_page.build_race_page,
+    "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
+    "/race/{task}": partial(running_page.add_running_agents, race_page.build_race_page),
+    "/follow/{task}/{slot}": running_page.build_news_page,
     "/transcript/{task}/{slot}": race_page.build_transcript_page,
     "/changes/{task}/{slot}": race_page.build_checkpoint_diff_page,
     "/agents": pages.build_agents_page,

@@ -1,5 +1,6 @@
 """Live updates over server-sent events. They change numbers and states, never prose.
 
+A running agent's transcript is the exception: page.js appends to it in a box of fixed size.
 Only a visible page subscribes. Numbers are updated in place, the text that the user is reading does
 not move, and a notice offers to load anything new.
 """
@@ -15,7 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import StreamingResponse
 
 from waggle import system
-from waggle.web import race_page
+from waggle.web import race_page, running_page
 from waggle.web.site import Site, count_accepted_entries
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
         running = site.actions.running
         return {
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
+            **(running_page.collect_live_values(context, race_task) if race_task else {}),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.wrong) + len(attention.waits),
             "trials": site.actions.compute_trials_version(),

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 
 from waggle.agents.races import race_status
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.timeline import RaceTimeline, build_timeline
+from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.commands.context import Context
 from waggle.commands.operation import NUMBER_MAX
 from waggle.commands.race.transcript import format_run_stats, transcript
 from waggle.errors import WaggleError
 from waggle.state import claims
-from waggle.state.runs import Run, list_latest_checkpoints, list_runs
+from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
 from waggle.testrunner import baselines
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.text import format_local_time
 from waggle.web import diff_view, timeline_chart
 from waggle.web.site import PageRequest, PageView
 from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
@@ -55,7 +54,6 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
                 if run.slot not in local_slots
             ],
             "cost_microusd": sum(run.cost_microusd or 0 for run in local_runs) or None,
-            "checkpointed_slots": _find_checkpointed_slots(context, task, local_runs),
             "outcome": outcome,
             "legend": "" if timeline is None else timeline_chart.format_legend(timeline),
             "has_estimates": any(name.endswith("-later") and path for name, path in values.items()),
@@ -109,12 +107,6 @@ def _is_claimed_by_local_worker(context: Context, task: Task, now_ms: int) -> bo
     )
 
 
-def _find_checkpointed_slots(context: Context, task: Task, local_runs: Sequence[Run]) -> set[int]:
-    """Return the slots of the runs that have a checkpoint."""
-    labels = {item.run for item in list_latest_checkpoints(context.space.refresh_view(), task.id)}
-    return {item.slot for item in local_runs if item.label in labels}
-
-
 def build_transcript_page(context: Context, request: PageRequest) -> PageView:
     """Build the transcript page of one agent in a race."""
     task, query = context.resolve_task(request.path["task"]), request.get_query_param("find")
@@ -139,7 +131,9 @@ def build_transcript_page(context: Context, request: PageRequest) -> PageView:
             "before": local_runs[position - 1] if position else None,
             "after": local_runs[position + 1] if position + 1 < len(local_runs) else None,
             # Assume that the previous page has as many passages as this one.
-            "earlier": max(1, first - (last - first + 1)) if excerpt.before else None,
+            "earlier": max(1, first - (last - first + 1))
+            if excerpt.before and not excerpt.skipped_bytes
+            else None,
             "later": last + 1 if excerpt.after else None,
         },
     )
@@ -153,27 +147,22 @@ def _split_at_matches(text: str, find: str) -> list[str]:
 # --- an agent's changes so far -------------------------------------------------------------------
 
 
+def find_requested_run(context: Context, request: PageRequest) -> tuple[Task, Run]:
+    """Return the task and the local run in the path of `request`; raise `not_found`."""
+    task = context.resolve_task(request.path["task"])
+    for run in list_runs(context.space.refresh_view(), task.id, context.space.replica):
+        if str(run.slot) == request.path["slot"]:
+            return task, run
+    raise WaggleError(
+        "not_found", "no such agent on this device", "See the race page for its agents."
+    )
+
+
 def build_checkpoint_diff_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an agent's changes at its last checkpoint."""
-    task, slot = context.resolve_task(request.path["task"]), request.path["slot"]
-    db = context.space.refresh_view()
-    run = next(
-        (item for item in list_runs(db, task.id, context.space.replica) if str(item.slot) == slot),
-        None,
-    )
-    if run is None:
-        raise WaggleError(
-            "not_found", "no such agent on this device", "See the race page for its agents."
-        )
-    writer = f"{context.space.replica}/{run.name}"
-    checkpoint = next(
-        (item for item in list_latest_checkpoints(db, task.id) if item.writer == writer), None
-    )
-    commit, caption, diff = "", "", None
-    if checkpoint:
-        commit = checkpoint.commit
-        saved_at = format_local_time(timestamp_to_millis(checkpoint.at))
-        caption = f"as of {saved_at}, checkpoint {checkpoint.n}"
+    task, run = find_requested_run(context, request)
+    work, diff = find_unfinished_work(context.space, task, run), None
+    if work.commit != work.base:
         file = (
             request.get_query_int("file", 0, NUMBER_MAX)
             if request.get_query_param("file")
@@ -181,8 +170,8 @@ def build_checkpoint_diff_page(context: Context, request: PageRequest) -> PageVi
         )
         diff = diff_view.build_side_by_side(
             context.repository.common_dir,
-            run.base or task.body.base,
-            (commit, None),
+            work.base,
+            (work.commit, None),
             file=file,
             part=request.get_query_int("part", 0, NUMBER_MAX),
         )
@@ -193,11 +182,11 @@ def build_checkpoint_diff_page(context: Context, request: PageRequest) -> PageVi
         values={
             "task": task,
             "run": run,
-            "caption": caption,
+            "caption": work.caption,
             "here": f"/changes/{task.id}/{run.slot}",
             "names_hidden": False,
             "names_query": "",
-            "rows": [{"id": commit, "name": run.name, "text": None}],
+            "rows": [{"id": work.commit, "name": run.name, "text": None}],
             "chosen": [0],
             "compared": diff,
         },

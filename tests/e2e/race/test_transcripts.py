@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.race.workspace import FIX, Workspace
+from tests.support.race.workspace import FIX, Workspace, wait_until
 
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.timeline import build_timeline
@@ -99,15 +99,26 @@ def test_both_ends_of_an_endless_log_are_readable_while_it_grows(workspace: Work
 
 def test_transcript_of_a_running_agent_is_readable(workspace: Workspace) -> None:
     agent = workspace.write_agent(
-        "slow", f"print('so far', flush=True)\n{workspace.wait_script('go')}"
+        "slow",
+        "open('notes', 'w').write('draft')\nprint('so far', flush=True)\n"
+        f"{workspace.wait_script('go')}print('\\x1b[2Jthe end', end='')\n",
     )
-    race = workspace.start("race", "x", "--agent", agent, "--test", "true")
+    options = ("--test", "true", "--checkpoint-every", "0.1")
+    race = workspace.start("race", "x", "--agent", agent, *options)
     race.wait_for_event("doing")
     transcript = workspace.json("transcript", "slow")
     assert (transcript["status"], transcript["passages"][0]["text"]) == ("unfinished", "so far")
     assert transcript["duration_ms"] >= 0
+    task = shorten_id(transcript["task"])
+    assert workspace.json("transcript", task)["passages"] == transcript["passages"]
+    wait_until(lambda: "+draft" in workspace.waggle("diff", task).out, "a checkpoint has the file")
+    follower = workspace.start("transcript", task, "--follow")
+    assert follower.wait_for_event("output")["message"] == "so far"
     workspace.unblock("go")
     race.finish()
+    followed = follower.finish()
+    assert [event["message"] for event in followed.events][-1] == "\\x1b[2Jthe end"
+    assert (followed.result["status"], followed.result["passages"]) == ("done", [])
 
 
 def test_run_without_an_event_log_has_a_transcript(workspace: Workspace) -> None:

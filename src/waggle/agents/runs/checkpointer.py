@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable
+from typing import NamedTuple
 
 from waggle.agents.runs.side_commits import restore_newest_side_commit
 from waggle.errors import EnvironmentError, WaggleError  # noqa: A004
@@ -19,7 +20,10 @@ from waggle.git.private_refs import delete_private_ref
 from waggle.log.entry import Agent
 from waggle.sandbox.base import Sandbox
 from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
+from waggle.state.runs import Checkpoint, Run, get_checkpoint_ref, list_latest_checkpoints
+from waggle.state.tasks import Task
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.text import format_local_time
 from waggle.worktree import capture, commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -152,3 +156,24 @@ class Checkpointer:
         delete_private_ref(
             self._space.objects.refs, get_checkpoint_ref(self._space.name, self._task, self._run)
         )
+
+
+class UnfinishedWork(NamedTuple):
+    """What an agent has changed so far."""
+
+    base: str
+    commit: str
+    """The last checkpoint, or `base` if there is none."""
+    caption: str
+
+
+def find_unfinished_work(space: LocalSpace, task: Task, run: Run) -> UnfinishedWork:
+    """Return the last checkpoint of a local `run`."""
+    base = run.base or task.body.base or ""
+    for saved in list_latest_checkpoints(space.refresh_view(), task.id):
+        if (saved.writer, saved.run) == (f"{space.replica}/{run.name}", run.label):
+            saved_at = format_local_time(timestamp_to_millis(saved.at))
+            return UnfinishedWork(
+                base, saved.commit, f"{run.name}'s changes so far, saved at {saved_at}"
+            )
+    return UnfinishedWork(base, base, f"nothing of {run.name}'s work has been saved yet")

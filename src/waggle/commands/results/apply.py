@@ -8,7 +8,10 @@ from collections.abc import Iterator
 from typing import Annotated, Literal
 
 import msgspec
+from msgspec.structs import replace
 
+from waggle.agents.races.running import list_running_agents
+from waggle.agents.runs.checkpointer import UnfinishedWork, find_unfinished_work
 from waggle.commands.context import Context
 from waggle.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
 from waggle.commands.results import last_shown
@@ -45,6 +48,9 @@ from waggle.worktree.diff import (
 )
 from waggle.worktree.undo_log import AppliedRecord
 
+_UNFINISHED = frozenset({None, "paused", "stopped"})
+"""The statuses of a run whose agent may continue."""
+
 
 class Difference(Model, frozen=True, kw_only=True):
     """A change as a unified diff."""
@@ -58,6 +64,8 @@ class Difference(Model, frozen=True, kw_only=True):
     """Changed files that the user's own tools would load or run."""
     shared: str = ""
     """The author's edits to shared files, which are applied with the candidate."""
+    unfinished: str = ""
+    """Whose unfinished work this is, and as of when. `candidate` is then empty."""
 
 
 def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
@@ -91,6 +99,8 @@ def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
 
 
 def _format_diff(result: Difference) -> Iterator[str]:
+    if result.unfinished:
+        yield f"! {sanitize_line(result.unfinished, 300)}"
     yield from format_sensitive_files(result.obeyed)
     if result.shared:
         yield "! changes to shared files are shown at the end"
@@ -134,9 +144,17 @@ def diff(
 ) -> Difference:
     """Show a candidate's changes.
 
-    The candidate is compared with its base commit, or with another candidate if you name one.
+    The candidate is compared with its base commit, or with another candidate if you name one. For
+    a running task, show what its agent has changed so far; name the agent if it has several.
     """
     requested_task, candidate_id = context.resolve_task_or_candidate(candidate, newest=True)
+    if (
+        candidate
+        and not candidate_id
+        and (work := _find_unfinished_work(context, requested_task, other))
+    ):
+        difference = _build_difference(context, work.base, work.commit, stat=stat, text=text)
+        return replace(difference, unfinished=work.caption)
     selected = (
         load_candidate(context, candidate_id)
         if candidate_id
@@ -154,6 +172,16 @@ def diff(
     if revision is None:
         content = msgspec.json.decode(selected.content)
         return Difference(candidate=selected.id, against="nothing", diff=str(content or ""))
+    return replace(
+        _build_difference(context, against, revision, stat=stat, text=text),
+        candidate=selected.id,
+        shared="" if other_candidate else format_edits_diff(context.space, selected.id),
+    )
+
+
+def _build_difference(
+    context: Context, against: str | None, revision: str, *, stat: bool, text: bool
+) -> Difference:
     raw = (
         build_diffstat(context.repository, against, revision)
         if stat
@@ -165,13 +193,39 @@ def diff(
     except UnicodeDecodeError:
         content, encoding = raw.decode("latin-1"), "latin-1"
     return Difference(
-        candidate=selected.id,
+        candidate="",
         against=against or "nothing",
         diff=content,
         encoding=encoding,
         obeyed=find_sensitive_files_in_commit(context.repository, against, revision),
-        shared="" if other_candidate else format_edits_diff(context.space, selected.id),
     )
+
+
+def _find_unfinished_work(context: Context, task: Task, agent: str | None) -> UnfinishedWork | None:
+    """Return the work of a running `agent` or of the newest, or of a run that left no candidate."""
+    if context.in_race:
+        return None
+    db, replica = context.space.refresh_view(), context.space.replica
+    running = list_running_agents(context.space, task.id)
+    slots = {item.slot for item in running if item.is_local}
+    has_candidates = bool(leaderboard.load_ballot(context.space, task.id).candidates)
+    runs = [
+        run
+        for run in list_runs(db, task.id, replica)
+        if agent in {None, run.name}
+        and (run.slot in slots if slots else not has_candidates and run.status in _UNFINISHED)
+    ]
+    if not runs and running and not slots and not has_candidates:
+        raise WaggleError(
+            "not_found",
+            f"task {shorten_id(task.id)} runs on another device, which has its changes so far",
+            f"Run `waggle diff {shorten_id(task.id)}` on that device.",
+        )
+    if not runs:
+        return None
+    work = find_unfinished_work(context.space, task, runs[-1])
+    others = f"; for another, run `waggle diff {shorten_id(task.id)} {runs[0].name}`"
+    return replace(work, caption=work.caption + others) if len(runs) > 1 else work
 
 
 def resolve_candidate_revision(context: Context, candidate: BallotCandidate) -> str | None:

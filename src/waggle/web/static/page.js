@@ -78,6 +78,46 @@ async function refreshTrials(version) {
   if (fresh && version === trialsVersion) document.getElementById("trials").replaceWith(fresh);
 }
 
+// Append to the transcript of a running agent, and replace its changes, unless that would move what
+// the user is reading.
+const PASSAGES_MAX = 2000;
+const isSelecting = (element) => !getSelection().isCollapsed && getSelection().containsNode(element, true);
+for (const card of queryAll("[data-follow]")) {
+  const [output, changes, newer] = queryAll(".output, .so-far, .newer", card);
+  const isAtEnd = () => output.scrollHeight - output.scrollTop - output.clientHeight < 4 && !isSelecting(output);
+  let commit = changes.dataset.commit;
+  let isLoading = false;
+  let isStale = false;
+  async function loadNews() {
+    isStale = isLoading;
+    if (isLoading || (output.children.length > PASSAGES_MAX && !isAtEnd())) return;
+    isLoading = true;
+    const url = `${card.dataset.follow}?offset=${output.dataset.offset}&commit=${commit}`;
+    const text = await fetch(url).then((response) => response.text()).catch(() => "");
+    const [passages, diff] = queryAll(".output, .so-far", new DOMParser().parseFromString(text, "text/html"));
+    isLoading = false;
+    if (!diff) return;
+    const follows = isAtEnd();
+    output.dataset.offset = passages.dataset.offset;
+    output.append(...passages.children);
+    while (follows && output.children.length > PASSAGES_MAX) output.firstElementChild.remove();
+    if (follows) output.scrollTop = output.scrollHeight;
+    if (diff.dataset.commit !== commit) {
+      commit = diff.dataset.commit;
+      newer.onclick = () => {
+        changes.replaceChildren(...diff.childNodes);
+        newer.hidden = true;
+      };
+      if (changes.scrollTop || changes.matches(":hover") || isSelecting(changes)) newer.hidden = false;
+      else newer.onclick();
+    }
+    if (isStale) loadNews();
+  }
+  output.scrollTop = output.scrollHeight;
+  document.addEventListener("numbers", loadNews);
+  output.addEventListener("scrollend", () => output.children.length > PASSAGES_MAX && loadNews());
+}
+
 // Only a visible page subscribes, because a browser allows just six connections for each host.
 const live = document.getElementById("live");
 let source = null;
@@ -89,6 +129,7 @@ function applyUpdate(update) {
   for (const element of queryAll("[data-number]")) {
     if (element.dataset.number in update) element.textContent = update[element.dataset.number] || "";
   }
+  for (const element of queryAll("[data-running]")) element.textContent = update[element.dataset.running] ?? "no longer running";
   for (const element of queryAll("[data-set]")) {
     const [attribute, name] = element.dataset.set.split(" "); // for example, an SVG path
     if (name in update) element.setAttribute(attribute, update[name]);
