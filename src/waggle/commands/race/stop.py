@@ -1,24 +1,32 @@
-"""The `stop` command, which stops a race or one of its agents from another terminal or program."""
+"""The `stop` command, which stops the agents of a task from another terminal or device."""
 
 from __future__ import annotations
 
-import asyncio
 import os
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from typing import Annotated
 
 from waggle.agents.races import race_status, stop_requests
 from waggle.commands.context import Context
-from waggle.commands.operation import arg, operation, opt
+from waggle.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
+from waggle.agents.races.running import list_running_agents
+from waggle.commands.worker import message
+from waggle.state.steering import AgentStop
 from waggle.errors import WaggleError
-from waggle.state.runs import Run, RunStatus, list_runs
+from waggle.state.runs import Run, RunStatus, list_race_tasks
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 
-RESPONSE_TIMEOUT_S = 20.0
-"""How long a race may take to respond. A suspended one (Ctrl-Z) never does."""
-POLL_INTERVAL_S = 0.1
+_FINISHED = "had already finished, so its work is still tested and may land"
+_OUTCOMES = {
+    "setup": "will not start",
+    "agent": "was stopped; its work so far is saved",
+    "tests": _FINISHED,
+    "review": _FINISHED,
+}
+"""What a stop means for a worker's agent in each phase."""
 
 
 class StoppedRace(Model, frozen=True, kw_only=True):
@@ -31,10 +39,15 @@ class StoppedRace(Model, frozen=True, kw_only=True):
     """Its run's final status: `stopped`, unless it had already finished."""
     candidate: str | None
     """Its candidate, which the race tests next."""
+    notes: tuple[str, ...] = ()
+    """What happened and what follows, unless the stop concerned a race on this device."""
 
 
 def _format_stopped(result: StoppedRace) -> Iterator[str]:
     task = shorten_id(result.task)
+    if result.notes:
+        yield from result.notes
+        return
     if result.agent is None:
         yield f"stopped the race for task {task}; the agents' work was saved"
         yield f"resume it with `waggle race --resume --task {task}`"
@@ -55,102 +68,109 @@ def _format_stopped(result: StoppedRace) -> Iterator[str]:
     "stop",
     example="waggle stop --agent codex",
     show=_format_stopped,
+    tool=Tool("Stop a task's agents; their work is kept.", arguments=(REQUIRED_TASK,)),
     race_refusal="only the user who started a race can stop it",
 )
 def stop(
     context: Context,
     task: Annotated[
         str | None,
-        arg("[TASK]", "the race's task (default: the race that is running on this device)"),
+        arg("[TASK]", "the task (default: the one that is running)"),
     ] = None,
     *,
     agent: Annotated[
         str | None,
-        opt("stop only this agent, permanently; its work so far becomes its candidate", "NAME"),
+        opt("stop only this agent; in a race, its work so far becomes its candidate", "NAME"),
     ] = None,
 ) -> StoppedRace:
-    """Stop a running race.
+    """Stop the agents of a task.
 
-    This has the same effect as pressing Ctrl-C in the terminal or program that runs it.
+    Their work is saved. For a race on this device, this is the same as Ctrl-C. No worker starts
+    another agent on the task until `waggle remark` or `waggle task edit` continues it.
     """
-    race_task = context.resolve_task(task) if task else _find_running_race(context)
-    if not race_status.is_race_running(context.space, race_task.id):
-        raise _build_no_race_error(
-            f"no race for task {shorten_id(race_task.id)} is running on this device"
-        )
+    space = context.space
+    stopped = context.resolve_task(task) if task else _find_running_task(context)
+    runs = message.list_addressed_runs(context, stopped, agent)
+    if not race_status.is_race_running(space, stopped.id):
+        return _stop_queued_or_remote_task(context, stopped, agent)
     if agent is None:
-        context.run_async(_stop_race_and_wait(context, race_task, stop_requests.ALL_RUNS))
-        return StoppedRace(task=race_task.id, agent=None, status=None, candidate=None)
-    run = _find_agent_run(context, race_task, agent)
-    if run.is_pending:
-        context.run_async(_stop_race_and_wait(context, race_task, run.slot))
-        run = _find_agent_run(context, race_task, agent)
+        request_path = stop_requests.write_request_file(space, stopped.id, "stop")
+        # Once the race has taken the request, saving its agents' work may take any time.
+        _wait_for_race(context, stopped, lambda: not os.path.exists(request_path))
+        while race_status.is_race_running(space, stopped.id):
+            time.sleep(message.POLL_INTERVAL_S)
+        stop_requests.pop_pending_requests(space, stopped.id)  # it may have exited without it
+        return StoppedRace(task=stopped.id, agent=None, status=None, candidate=None)
+
+    def read_run() -> Run:
+        return message.list_addressed_runs(context, stopped, agent)[-1]
+
+    if runs[-1].is_pending:
+        message.append_and_send(context, AgentStop(task=stopped.id, agent=agent))
+        _wait_for_race(context, stopped, lambda: not read_run().is_pending)
+    run = read_run()
     if run.is_pending:
         raise WaggleError(
             "failed",
-            f"the race exited before it could stop {run.name}, which can still be resumed",
-            f"Nothing is running now. `waggle show {shorten_id(race_task.id)}` shows the race's "
+            f"the race exited before it could stop {run.name}",
+            f"Nothing is running now. `waggle show {shorten_id(stopped.id)}` shows the race's "
             "state.",
         )
-    return StoppedRace(
-        task=race_task.id, agent=run.name, status=run.status, candidate=run.candidate
-    )
+    return StoppedRace(task=stopped.id, agent=agent, status=run.status, candidate=run.candidate)
 
 
-def _build_no_race_error(message: str) -> WaggleError:
+def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None) -> StoppedRace:
+    """Write a stop to the log, and wait for the agents on this device."""
+    space, name = context.space, shorten_id(task.id)
+    running = [item for item in list_running_agents(space, task.id) if agent in {None, item.agent}]
+    if not running and (
+        agent or task.state != "open" or task.id in list_race_tasks(space.refresh_view())
+    ):
+        raise _build_not_running_error(f"no race is running for task {name}, and no agent")
+    _, waiting = message.append_and_send(context, AgentStop(task=task.id, agent=agent))
+    _wait(context, lambda: not message.list_working_slots(context, task.id, agent))
+    notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
+    notes += [
+        f"{message.format_names([item.agent])} {_OUTCOMES[item.phase]}"
+        for item in running
+        if item.is_local
+    ]
+    notes.append(f"no worker starts task {name} until `waggle remark {name} TEXT` continues it")
+    return StoppedRace(task=task.id, agent=agent, status=None, candidate=None, notes=tuple(notes))
+
+
+def _build_not_running_error(problem: str) -> WaggleError:
     return WaggleError(
-        "not_found",
-        f"{message}; nothing was stopped",
-        "`waggle status` shows what is running. To stop the agents of `waggle work`, stop that "
-        "command or run `waggle pause`.",
+        "not_found", f"{problem}; nothing was stopped", "`waggle status` shows what is running."
     )
 
 
-def _find_running_race(context: Context) -> Task:
-    """Return the task of the race running on this device; raise `not_found`, `ambiguous`."""
-    running = race_status.list_running_races(context.space)
+def _find_running_task(context: Context) -> Task:
+    """Return the local race, or else the task that is running; raise `not_found`, `ambiguous`."""
+    running = [task.id for task in race_status.list_running_races(context.space)]
+    running = running or sorted({item.task for item in list_running_agents(context.space)})
     if not running:
-        raise _build_no_race_error("no race is running on this device")
+        raise _build_not_running_error("no race is running, and no agent")
     if len(running) > 1:
-        names = format_truncated_list([shorten_id(task.id) for task in running], 5)
+        names = format_truncated_list([*map(shorten_id, running)], 5)
         raise WaggleError(
             "ambiguous",
-            f"{len(running)} races are running, for tasks {names}; nothing was stopped",
+            f"{len(running)} tasks are running: {names}; nothing was stopped",
             "Specify one with `waggle stop TASK`.",
         )
-    return running[0]
+    return context.resolve_task(running[0])
 
 
-def _find_agent_run(context: Context, task: Task, agent: str) -> Run:
-    """Return the run of `agent`; raise `not_found`."""
-    race_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
-    for run in race_runs:
-        if run.name == agent:
-            return run
-    raise WaggleError(
-        "not_found",
-        f"this race has no agent {agent!r}; nothing was stopped",
-        f"Its agents are: {format_truncated_list([run.name for run in race_runs], 10)}.",
-    )
+def _wait_for_race(context: Context, task: Task, is_done: Callable[[], bool]) -> None:
+    _wait(context, lambda: is_done() or not race_status.is_race_running(context.space, task.id))
 
 
-async def _stop_race_and_wait(context: Context, task: Task, slot: int) -> None:
-    """Ask a race to stop and wait for it; raise `busy` if it does not respond."""
-    space, loop = context.space, asyncio.get_running_loop()
-    request_path = stop_requests.write_request_file(space, task.id, "stop", slot)
-    deadline = loop.time() + RESPONSE_TIMEOUT_S
-    while race_status.is_race_running(space, task.id):
-        if slot != stop_requests.ALL_RUNS:
-            race_runs = list_runs(space.refresh_view(), task.id, space.replica)
-            if not any(run.slot == slot and run.is_pending for run in race_runs):
-                break
-        if loop.time() > deadline and os.path.exists(request_path):  # noqa: ASYNC240 - runs once
-            raise WaggleError(
-                "busy",
-                "the race was asked to stop but is not responding",
-                "Its process may be suspended, for example by Ctrl-Z. It will stop when it is "
-                "resumed.",
-            )
-        await asyncio.sleep(POLL_INTERVAL_S)
-    # Clear the request in case the race exited without reading it.
-    stop_requests.pop_pending_requests(space, task.id)
+def _wait(context: Context, is_done: Callable[[], bool]) -> None:
+    """Wait until `is_done`; raise `busy` if that takes too long."""
+    if not context.run_async(message.wait_until(is_done)):
+        raise WaggleError(
+            "busy",
+            "the stop was requested, but the race or worker has not finished it",
+            "It may still be saving or testing the work. If it is suspended, for example by "
+            "Ctrl-Z, it stops when it is resumed.",
+        )

@@ -1,10 +1,12 @@
-"""The `remark` command, which sends a candidate back to its agent with review comments."""
+"""The `remark` command, which redirects a running agent or sends a candidate back to its agent."""
 
 from __future__ import annotations
 
 import os
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import zip_longest
 from typing import Annotated
 
 from msgspec.structs import replace
@@ -12,7 +14,15 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.races import feedback, race_status, run_planning
 from waggle.commands.context import Context, Durable
-from waggle.commands.operation import arg, operation, opt
+from waggle.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.commands.results.apply import find_leading_candidate
+from waggle.commands.worker import message
+from waggle.commands.worker.message import SentMessage
+from waggle.ranking.ballot import find_candidate_by_agent
+from waggle.space import Draft
+from waggle.state.runs import list_race_tasks, list_runs
+from waggle.state.steering import AgentMessage, MessageReceipt
+from waggle.workqueue.scheduling import status_cache
 from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
@@ -72,7 +82,10 @@ class RevisionResult(Model, frozen=True, kw_only=True):
 SentBack = RevisionResult  # the released name
 
 
-def _format_revision_result(result: RevisionResult) -> Iterator[str]:
+def _format_revision_result(result: RevisionResult | SentMessage) -> Iterator[str]:
+    if isinstance(result, SentMessage):
+        yield from message.format_sent_message(result)
+        return
     task = shorten_id(result.task)
     if result.result is None:
         note = f": {sanitize_line(result.note, 400)}" if result.note else ""
@@ -106,12 +119,16 @@ def _format_revision_result(result: RevisionResult) -> Iterator[str]:
     show=_format_revision_result,
     writes=True,
     progress_style="race",
-    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    status=lambda result: 0 if isinstance(result, SentMessage) or result.passed else EXIT_FAILED,
+    tool=Tool(
+        "Redirect a task's running agents, or have a candidate revised.",
+        arguments=(Arg("result", "task or candidate id", name="target"), Arg("text", "messages")),
+    ),
     race_refusal="an agent in a race cannot start other agents",
 )
 def remark(
     context: Context,
-    result: Annotated[str, arg("RESULT", "an agent's name or a candidate id")],
+    result: Annotated[str, arg("RESULT", "a task id, a candidate id or an agent's name")],
     text: Annotated[
         tuple[str, ...], arg("TEXT...", "what to change; each TEXT is one review comment")
     ],
@@ -121,15 +138,104 @@ def remark(
         opt("the file or line that the first, second, ... TEXT refers to", "PATH[:LINE]"),
     ] = (),
     agent: Annotated[
-        str | None, opt("use a different agent: a client or a command line", "CMD")
+        str | None, opt("for a task, the one agent to tell; for a candidate, another client or command", "CMD")
     ] = None,
-) -> RevisionResult:
-    """Send review comments to a candidate's agent.
+) -> RevisionResult | SentMessage:
+    """Send a message to a task's or candidate's agent.
 
-    The agent continues from the candidate's files and, if its client supports it, from its
-    conversation. The revision is a new candidate, and the old one is kept.
+    An agent that is running is interrupted, and continues with the message. For a candidate, the
+    agent continues from its files and, if its client supports it, from its conversation. The
+    revision is a new candidate, and the old one is kept.
     """
-    candidate_id = context.resolve_candidate(result, newest_race=True)
+    _require_comments(text, at)
+    try:
+        candidate_id = context.resolve_candidate(result, newest_race=True)
+    except WaggleError as error:
+        task = None
+        with suppress(WaggleError):
+            task = context.resolve_task(result) if result else None
+        if task is None or error.code == "ambiguous":
+            raise
+        return _remark_on_task(context, task, text, at, agent)
+    return _revise_candidate(context, candidate_id, text, at, agent)
+
+
+def _remark_on_task(
+    context: Context, task: Task, text: Sequence[str], at: Sequence[str], agent: str | None
+) -> RevisionResult | SentMessage:
+    """Send a message to the agents of `task`. If its race has finished, request a revision."""
+    space = context.space
+    _require_open_task(context, task)
+    is_race = task.id in list_race_tasks(space.refresh_view())
+    runs = [run for run in list_runs(space.refresh_view(), task.id) if agent in {None, run.name}]
+    if is_race and not any(run.is_pending for run in runs):
+        return _revise_best_candidate(context, task, text, at, agent)
+    message.list_addressed_runs(context, task, agent)
+    joined = "\n\n".join(f"{place}: {part}" if place else part for part, place in zip_longest(text, at))
+    sent, waiting = message.append_and_send(
+        context, AgentMessage(task=task.id, text=joined, agent=agent)
+    )
+    if is_race and race_status.was_race_interrupted(space, task.id):
+        run_race_slots(context, task, ())
+
+    def is_delivered() -> bool:
+        working = message.list_working_slots(context, task.id, agent)
+        return working <= message.list_receivers(context, task.id, sent)
+
+    if not context.run_async(message.wait_until(is_delivered)):
+        waiting = "its race or worker, which is not responding"
+    receivers = message.list_receivers(context, task.id, sent)
+    local_runs = race_status.select_runs(space, task, ())
+    others = [run for run in local_runs if run.slot not in receivers and agent in {None, run.name}]
+    if not (receivers or waiting):
+        if is_race and others and not any(run.is_pending for run in others):
+            return _revise_best_candidate(context, task, text, at, agent, sent)
+        waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
+    return SentMessage(
+        task=task.id,
+        message=sent,
+        delivered_to=[run.name for run in local_runs if run.slot in receivers],
+        waiting=waiting,
+        missed=[run.candidate for run in others if is_race and run.candidate],
+    )
+
+
+def _require_open_task(context: Context, task: Task) -> None:
+    """Raise `invalid` if no agent will work on `task` again."""
+    landed = status_cache.find_accepted_candidate(context.space.store_dir, task.id, landed=True)
+    if landed or task.state == "dropped" or not task.visible:
+        raise WaggleError(
+            "invalid",
+            f"task {shorten_id(task.id)} {'has landed' if landed else 'was dropped'}, so no agent "
+            "would get the message; nothing was sent",
+            "Request the change with `waggle task add TITLE`.",
+        )
+
+
+def _revise_best_candidate(
+    context: Context,
+    task: Task,
+    text: Sequence[str],
+    at: Sequence[str],
+    agent: str | None,
+    sent: str | None = None,
+) -> RevisionResult:
+    """Revise the candidate of `agent` in a finished race, or else its first-ranked one."""
+    db, replica = context.space.refresh_view(), context.space.replica
+    named = find_candidate_by_agent(db, task.id, agent, replica) if agent else None
+    candidate_id = named or find_leading_candidate(context, task).id
+    return _revise_candidate(context, candidate_id, text, at, None if named else agent, sent)
+
+
+def _revise_candidate(
+    context: Context,
+    candidate_id: str,
+    text: Sequence[str],
+    at: Sequence[str],
+    agent: str | None,
+    sent: str | None = None,
+) -> RevisionResult:
+    """Run the revision of a candidate. `sent` is a message with `text` that came too late."""
     task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate_id))
     run_planning.require_raceable_task(context.space, task, allow_trusted=True)
     old = lookup.load_candidate(context, candidate_id)
@@ -150,6 +256,9 @@ def remark(
     slot = _record_comments_and_plan_run(
         context, comments, run_planning.build_next_run_plan(context.space, task.id, spec), origin
     )
+    if sent:  # the comments deliver it
+        receipt = MessageReceipt(task=task.id, slot=slot, messages=(sent,))
+        context.space.append(Draft(body=receipt), context.agent)
     if origin.worked:
         run_single_attempt(context, task, candidate_id, slot)
     elif not try_run_in_active_race(context, task, slot):
@@ -199,15 +308,8 @@ def _resolve_revising_agent(
 # --- review comments -----------------------------------------------------------------------------
 
 
-def _build_review_comments(
-    context: Context,
-    task: Task,
-    candidate_id: str,
-    origin: CandidateOrigin,
-    text: Sequence[str],
-    at: Sequence[str],
-) -> list[Remark]:
-    """Return the review comments with their locations, for a run that is not planned yet."""
+def _require_comments(text: Sequence[str], at: Sequence[str]) -> None:
+    """Raise `usage` if a comment is empty, or a location has none."""
     if not text or not all(map(str.strip, text)) or len(at) > len(text):
         problem = (
             "there are more --at options than comments"
@@ -219,6 +321,17 @@ def _build_review_comments(
             f"{problem}; nothing was started",
             'Describe what to change: `waggle remark claude "rename this" --at ferry/fares.py:12`.',
         )
+
+
+def _build_review_comments(
+    context: Context,
+    task: Task,
+    candidate_id: str,
+    origin: CandidateOrigin,
+    text: Sequence[str],
+    at: Sequence[str],
+) -> list[Remark]:
+    """Return the review comments with their locations, for a run that is not planned yet."""
     locations = [
         _parse_location(context, origin, location)
         for location in (*at, *[""] * (len(text) - len(at)))
