@@ -17,8 +17,8 @@ from waggle.commands import parameters
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.registry import TOOLS
 
-TOOLS_MAX = 23
-TOOLS_TOKENS_MAX = 4000
+TOOLS_MAX = 25
+TOOLS_TOKENS_MAX = 4500
 INSTRUCTIONS = """\
 \
 waggle shares tasks, facts, candidates and votes with other agents through this git repository.

@@ -201,6 +201,8 @@ _FORBIDDEN_KINDS = {
     "task.remove": "remove tasks",
     "run.answer": "answer an agent's question",
     "remark.make": "write review comments",
+    "steer.message": "send messages to agents",
+    "steer.stop": "stop agents",
     "file.save": "change shared files",
     "effect.request": "request effects",
 }

@@ -138,7 +138,8 @@ def remark(
         opt("the file or line that the first, second, ... TEXT refers to", "PATH[:LINE]"),
     ] = (),
     agent: Annotated[
-        str | None, opt("for a task, the one agent to tell; for a candidate, another client or command", "CMD")
+        str | None,
+        opt("for a task, the one agent to tell; for a candidate, another client or command", "CMD"),
     ] = None,
 ) -> RevisionResult | SentMessage:
     """Send a message to a task's or candidate's agent.
@@ -171,7 +172,9 @@ def _remark_on_task(
     if is_race and not any(run.is_pending for run in runs):
         return _revise_best_candidate(context, task, text, at, agent)
     message.list_addressed_runs(context, task, agent)
-    joined = "\n\n".join(f"{place}: {part}" if place else part for part, place in zip_longest(text, at))
+    joined = "\n\n".join(
+        f"{place}: {part}" if place else part for part, place in zip_longest(text, at)
+    )
     sent, waiting = message.append_and_send(
         context, AgentMessage(task=task.id, text=joined, agent=agent)
     )
