@@ -49,6 +49,7 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+from waggle.workqueue.integration.steered_tasks import apply_steering
 
 EARLY_EXIT_MS = 60_000
 FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
@@ -139,7 +140,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
-    return QueueState(
+    loaded = QueueState(
         tasks=apply_issue_links(tasks, records),
         candidates=queued_candidates,
         attempts=attempts,
@@ -166,6 +167,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(db),
     )
+    return apply_steering(db, trusted, loaded)
 
 
 def _list_flaky_tests(

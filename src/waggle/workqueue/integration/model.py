@@ -56,6 +56,8 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     """Whether it was made from an issue, so that it lands only through a pull request."""
     hold: str = ""
     """Why its issue keeps it from starting, or ""."""
+    is_stopped: bool = False
+    """Whether a person has stopped it, so that no agent starts on it."""
     closed_pulls: int = 0
     """How many of its pull requests people have closed without merging them."""
 

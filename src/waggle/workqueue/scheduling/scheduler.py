@@ -53,11 +53,12 @@ ENTANGLED_SHARE = 1 / 3
 """Tasks are not independent if this share of them needed a rebase."""
 DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
+_STOPPED_REASON = "`waggle remark` or `waggle task edit` continues it"
 
 TEXT_CHANGED_REASON = "its text has changed, so its candidate needs a revision"
 
 TaskState = Literal[
-    "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"
+    "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped", "stopped"
 ]
 
 
@@ -113,6 +114,11 @@ def compute_task_states(
     }
     states |= _compute_review_task_states(queue_state, accepted, branch)
     states |= _compute_revision_states(queue_state, branch, states, attempts, now_ms)
+    states |= {
+        task: replace(item, state="stopped", reason=_STOPPED_REASON)
+        for task, item in states.items()
+        if item.state == "ready" and queue_state.tasks[task].is_stopped
+    }
     active_rebases = map_exclusions_to_claimed_tasks(queue_state, branch)
     return {
         task: replace(
@@ -486,6 +492,7 @@ def _may_join(
         return False
     if (
         queue_state.tasks[scheduled.task].assignee
+        or queue_state.tasks[scheduled.task].is_stopped
         or running.rebases
         or scheduled.is_revision
         or scheduled.failures + 2 > ATTEMPTS_MAX
