@@ -13,6 +13,7 @@ also has its released name, here and in its own module, where pickles look for i
 """
 
 from waggle.agents.races.race import Failure
+from waggle.agents.races.running import RunningAgent
 from waggle.audit import Audit, Fork, Problem
 from waggle.clients.output.transcript_render import Passage
 from waggle.commands.context import Durable
@@ -138,6 +139,7 @@ from waggle.commands.tasks.output import (
 )
 from waggle.commands.worker.answer import Answered, ResumedRun
 from waggle.commands.worker.cost import CostOf, CostRow, Costs
+from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned, ProposedShape
 from waggle.commands.worker.remark import RevisionResult, SentBack
@@ -155,6 +157,8 @@ from waggle.logstore.tips import Finding
 from waggle.onboarding.installer import Change
 from waggle.ranking.candidates import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check
+from waggle.ranking.comparisons import Comparison
+from waggle.ranking.findings import RankingFinding, RivalFailure
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -180,7 +184,8 @@ from waggle.state.pauses import WorkPause
 from waggle.state.query_costs import AskEnd
 from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
-from waggle.state.runs import Checkpoint, RunEnd, RunPlan, RunUsage
+from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
+from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.state.task_lists import Counts, Needed, TaskDependency
 from waggle.store.unpushed import Waiting, WithheldCandidates
@@ -198,7 +203,9 @@ from waggle.worktree.diff import Obeyed, SensitiveFile
 __all__ = [
     "Admit",
     "AdoptOperator",
+    "AgentMessage",
     "AgentShape",
+    "AgentStop",
     "Answer",
     "Answered",
     "AppliedShape",
@@ -232,6 +239,7 @@ __all__ = [
     "Cleaned",
     "ClientBackoff",
     "Combined",
+    "Comparison",
     "ConcurrentLine",
     "ConflictShape",
     "Cost",
@@ -328,6 +336,7 @@ __all__ = [
     "MadeRemark",
     "MemberList",
     "MemberShape",
+    "MessageReceipt",
     "Morning",
     "Needed",
     "NotFitting",
@@ -355,6 +364,7 @@ __all__ = [
     "QueueSummary",
     "QueuedTaskState",
     "RaceLeftovers",
+    "RankingFinding",
     "Rebuilt",
     "RegisterShape",
     "Rejected",
@@ -382,20 +392,24 @@ __all__ = [
     "RevisionResult",
     "Revoke",
     "Revoked",
+    "RivalFailure",
     "Ruled",
     "Ruling",
     "RunAnswer",
     "RunEnd",
+    "RunPhase",
     "RunPlan",
     "RunQuestion",
     "RunShape",
     "RunUsage",
+    "RunningAgent",
     "SaveList",
     "SaveRow",
     "SealResult",
     "Section",
     "SensitiveFile",
     "SentBack",
+    "SentMessage",
     "ServiceList",
     "SharedFileNotice",
     "SharedItems",

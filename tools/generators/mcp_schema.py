@@ -9,7 +9,7 @@ structured error also validates: clients built on the TypeScript SDK check error
 from __future__ import annotations
 
 import json
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 from msgspec import Struct
@@ -48,7 +48,9 @@ _OMITTED_FIELDS = frozenset(
 
 def build_output_schema(tool: Tool) -> Schema:
     """Return the schema of a tool's structured result, `tool.depth` levels deep."""
-    full_schema, definitions = _derive_schema(load_command(tool.operation).result_type)
+    result_type = load_command(tool.operation).result_type
+    # Of several result types, the last is described. No field is required, so the others conform.
+    full_schema, definitions = _derive_schema((result_type, *get_args(result_type))[-1])
     omitted = {*tool.hidden, "durable"}  # agents have no use for this field
     properties = {
         name: {"type": "string"}

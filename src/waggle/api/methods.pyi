@@ -73,6 +73,7 @@ from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
 from waggle.commands.tasks.listing import TaskDetail, TaskRows
 from waggle.commands.worker.answer import Answered
 from waggle.commands.worker.cost import Costs
+from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned
 from waggle.commands.worker.remark import RevisionResult
@@ -452,11 +453,12 @@ class _Task:
         work: str | Sequence[str] = ...,
         protect: str | Sequence[str] = ...,
         no_globs: bool = ...,
+        keep: bool = ...,
         supersedes: str | Sequence[str] = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`."""
+        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`."""
     def take(
         self,
         task: TaskLike | None = ...,
@@ -963,7 +965,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> StoppedRace:
-        """Stop a running race. This has the same effect as pressing Ctrl-C in the terminal or program that runs it."""
+        """Stop the agents of a task. Their work is saved. For a race on this device, this is the same as Ctrl-C. No worker starts another agent on the task until `waggle remark` or `waggle task edit` continues it."""
     def remark(
         self,
         result: CandidateLike,
@@ -973,8 +975,8 @@ class MethodGroup:
         agent: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> RevisionResult:
-        """Send review comments to a candidate's agent. The agent continues from the candidate's files and, if its client supports it, from its conversation. The revision is a new candidate, and the old one is kept."""
+    ) -> RevisionResult | SentMessage:
+        """Send a message to a task's or candidate's agent. An agent that is running is interrupted, and continues with the message. For a candidate, the agent continues from its files and, if its client supports it, from its conversation. The revision is a new candidate, and the old one is kept."""
     def share(
         self,
         paths: str | Sequence[str] = ...,

@@ -122,6 +122,8 @@ TOOLS = {
     "prime": "prime",
     "join": "join",
     "beat": "beat",
+    "stop": "stop",
+    "remark": "remark",
 }
-LONG = {"check", "sync"}
+LONG = {"check", "sync", "remark"}
 """Long-running tools. They run concurrently with other calls and can be cancelled."""

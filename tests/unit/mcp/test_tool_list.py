@@ -80,7 +80,7 @@ def test_fixed_and_hidden_fields_exist(item: Tool | Resource) -> None:
     operation = load_command(item.operation)
     fields = {project.name for project in msgspec.structs.fields(operation.request_type)}
     assert {name for name, _ in item.fixed} <= fields
-    assert set(item.hidden) <= {
+    assert not item.hidden or set(item.hidden) <= {
         project.name for project in msgspec.structs.fields(operation.result_type)
     }
 

@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator
 from typing import Annotated
 
 from waggle.agents.races import race_status, stop_requests
+from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context
 from waggle.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
-from waggle.agents.races.running import list_running_agents
 from waggle.commands.worker import message
-from waggle.state.steering import AgentStop
 from waggle.errors import WaggleError
 from waggle.state.runs import Run, RunStatus, list_race_tasks
+from waggle.state.steering import AgentStop
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
@@ -68,6 +68,7 @@ def _format_stopped(result: StoppedRace) -> Iterator[str]:
     "stop",
     example="waggle stop --agent codex",
     show=_format_stopped,
+    writes=True,
     tool=Tool("Stop a task's agents; their work is kept.", arguments=(REQUIRED_TASK,)),
     race_refusal="only the user who started a race can stop it",
 )

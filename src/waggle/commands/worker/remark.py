@@ -15,35 +15,32 @@ from waggle.agents import command_lines
 from waggle.agents.races import feedback, race_status, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
-from waggle.commands.results.apply import find_leading_candidate
-from waggle.commands.worker import message
-from waggle.commands.worker.message import SentMessage
-from waggle.ranking.ballot import find_candidate_by_agent
-from waggle.space import Draft
-from waggle.state.runs import list_race_tasks, list_runs
-from waggle.state.steering import AgentMessage, MessageReceipt
-from waggle.workqueue.scheduling import status_cache
 from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
+from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.output import CandidateShape
+from waggle.commands.worker import message
+from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import BallotCandidate, find_candidate_by_agent
 from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
+from waggle.space import Draft
 from waggle.state.remarks import Remark, list_comments_for_run
-from waggle.state.runs import RunPlan, RunStatus
+from waggle.state.runs import RunPlan, RunStatus, list_race_tasks, list_runs
+from waggle.state.steering import AgentMessage, MessageReceipt
 from waggle.state.tasks import Task
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, format_change_size
 
