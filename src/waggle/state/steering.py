@@ -28,7 +28,7 @@ class AgentMessage(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
     text: Annotated[str, Meta(min_length=1, max_length=TEXT_CHARS_MAX)]
-    agent: Name | None = None
+    to: Name | None = None
     """The agent that it is for; None for all of them."""
 
 
@@ -38,7 +38,7 @@ class AgentStop(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "steer.stop"
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
-    agent: Name | None = None
+    to: Name | None = None
     """The agent to stop; None for all of them."""
 
 
@@ -83,7 +83,7 @@ CREATE TABLE message_receipt(task TEXT, message TEXT, replica TEXT, slot INTEGER
                 )
             elif isinstance(body, AgentMessage | AgentStop):
                 text = body.text if isinstance(body, AgentMessage) else None
-                row = body.task, entry.id, entry.replica, entry.writer, entry.at, body.agent, text
+                row = body.task, entry.id, entry.replica, entry.writer, entry.at, body.to, text
                 tables.db.execute("INSERT OR IGNORE INTO steering VALUES(?,?,?,?,?,?,?)", row)
 
 

@@ -7,7 +7,8 @@ from tests.e2e.queue.test_work import TEST, QueueProject, queue_project  # noqa:
 AGENT = """
 import os, signal
 prompt = os.environ["WAGGLE_PROMPT"]
-open("seen.txt", "a").write(",".join(word for word in ("red", "blue") if f"use {word}" in prompt) + ";")
+words = [word for word in ("red", "blue") if f"use {word}" in prompt]
+open("seen.txt", "a").write(",".join(words) + ";")
 if "use blue" not in prompt and "wait" in prompt.partition("\\n")[0]:
     signal.pause()
 """

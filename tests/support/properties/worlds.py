@@ -593,7 +593,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     AskEnd: _answer_end,
     Remark: _remark,
     AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
-    AgentStop: lambda world: AgentStop(task=world.task(), agent=world.random.choice((None, "a"))),
+    AgentStop: lambda world: AgentStop(task=world.task(), to=world.random.choice((None, "a"))),
     MessageReceipt: lambda world: MessageReceipt(task=world.task(), slot=1, messages=(UNKNOWN_ID,)),
     ForgeTask: _forge_task,
     ForgeAccount: _forge_account,

@@ -107,7 +107,7 @@ def stop(
         return message.list_addressed_runs(context, stopped, agent)[-1]
 
     if runs[-1].is_pending:
-        message.append_and_send(context, AgentStop(task=stopped.id, agent=agent))
+        message.append_and_send(context, AgentStop(task=stopped.id, to=agent))
         _wait_for_race(context, stopped, lambda: not read_run().is_pending)
     run = read_run()
     if run.is_pending:
@@ -128,7 +128,7 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         agent or task.state != "open" or task.id in list_race_tasks(space.refresh_view())
     ):
         raise _build_not_running_error(f"no race is running for task {name}, and no agent")
-    _, waiting = message.append_and_send(context, AgentStop(task=task.id, agent=agent))
+    _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
     _wait(context, lambda: not message.list_working_slots(context, task.id, agent))
     notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
     notes += [

@@ -75,7 +75,7 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     is_alone = len(get_trusted_replicas(space.refresh_view(), space.replica)) == 1
     is_sent = is_alone or send_own_log(context, {}, SEND_TIMEOUT_S)
     running = list_running_agents(space, body.task)
-    if all(item.is_local for item in running if body.agent in {None, item.agent}):
+    if all(item.is_local for item in running if body.to in {None, item.agent}):
         return written.id, ""
     return written.id, "the other device's next sync" if is_sent else "`waggle sync` to push it"
 

@@ -173,7 +173,7 @@ def _remark_on_task(
         f"{place}: {part}" if place else part for part, place in zip_longest(text, at)
     )
     sent, waiting = message.append_and_send(
-        context, AgentMessage(task=task.id, text=joined, agent=agent)
+        context, AgentMessage(task=task.id, text=joined, to=agent)
     )
     if is_race and race_status.was_race_interrupted(space, task.id):
         run_race_slots(context, task, ())
