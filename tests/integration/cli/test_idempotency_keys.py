@@ -37,6 +37,7 @@ CALL_PAIRS: list[tuple[str, str, str]] = [
     ("approve", "{candidate}", "{candidate} --reason x"),
     ("reject", "{candidate} --reason x", "{candidate} --reason y"),
     ("pause", "--reason x", "--reason y"),
+    ("stop", "{task}", "{other}"),
     ("fact add", "k a 1", "k b 2"),
     ("fact retract", "k a", "k a --source x"),
     ("fact import", "facts.jsonl", "more.jsonl"),

@@ -28,7 +28,7 @@ WRITES = (
     "members trust", "members distrust", "members admit", "join", "beat", "leave",
     "members retire", "effects approve",
     "fact add", "fact retract", "fact import", "import", "plan", "combine", "remark", "answer",
-    "approve", "reject", "pause", "resume", "files restore",
+    "approve", "reject", "pause", "resume", "files restore", "stop",
 )  # fmt: skip
 
 
