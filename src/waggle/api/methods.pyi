@@ -647,7 +647,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Difference:
-        """Show a candidate's changes. The candidate is compared with its base commit, or with another candidate if you name one."""
+        """Show a candidate's changes. The candidate is compared with its base commit, or with another candidate if you name one. For a running task, show what its agent has changed so far; name the agent if it has several."""
     def apply(
         self,
         task: CandidateLike | TaskLike | None = ...,
@@ -953,6 +953,7 @@ class MethodGroup:
         find: str = ...,
         from_: int | None = ...,
         limit: int = ...,
+        follow: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Transcript:

@@ -122,8 +122,9 @@ TOOLS = {
     "prime": "prime",
     "join": "join",
     "beat": "beat",
+    "transcript": "transcript",
     "stop": "stop",
     "remark": "remark",
 }
-LONG = {"check", "sync", "remark"}
+LONG = {"check", "sync", "transcript", "remark"}
 """Long-running tools. They run concurrently with other calls and can be cancelled."""

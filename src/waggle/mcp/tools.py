@@ -17,7 +17,7 @@ from waggle.commands import parameters
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.registry import TOOLS
 
-TOOLS_MAX = 25
+TOOLS_MAX = 26
 TOOLS_TOKENS_MAX = 4500
 INSTRUCTIONS = """\
 \

@@ -23,7 +23,7 @@ from waggle.clients.output.transcript_render import (
     select_transcript_page,
 )
 from waggle.commands.context import Context
-from waggle.commands.operation import arg, operation, opt
+from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.sandbox import capped_log
@@ -134,6 +134,11 @@ def format_run_stats(result: Transcript) -> Iterator[str]:
     show=_format_transcript,
     reads=True,
     progress_style="text",
+    tool=Tool(
+        "Show what a task's agent said and did last.",
+        arguments=(Arg("task", "task id", required=True), Arg("agent", "if it has several")),
+        hidden=("log",),
+    ),
     in_race="freely",  # An agent can see only its own runs in the tables this reads.
 )
 def transcript(
