@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, ClassVar, Literal
 
 import msgspec
@@ -11,7 +11,7 @@ from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
 from waggle.utils.clock import make_timestamp
-from waggle.view.view import Tables, build_upsert_sql
+from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
 """How a run ended.
@@ -260,6 +260,16 @@ def list_race_tasks(db: sqlite3.Connection) -> set[str]:
     rows = db.execute(
         """SELECT task FROM run_plan p INDEXED BY run_plan_race WHERE stood_on IS NULL
         AND NOT EXISTS(SELECT 1 FROM run_plan WHERE task = p.task AND stood_on IS NOT NULL)"""
+    )
+    return {task for (task,) in rows}
+
+
+def filter_worker_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` on which a worker has planned a run."""
+    rows = db.execute(
+        "SELECT DISTINCT task FROM json_each(?) JOIN run_plan ON task = value"
+        " WHERE stood_on IS NOT NULL",
+        (encode_json_array(tasks),),
     )
     return {task for (task,) in rows}
 

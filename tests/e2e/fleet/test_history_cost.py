@@ -30,7 +30,7 @@ def count_status_rows(lead: Path) -> int:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(lead)
-        assert main(["status"]) == 0
+        assert main(["status", "--json"]) == 0
         patch.setattr(ViewUpdater, "update_view", lambda _updater: None)
         patch.setattr(sqlite3, "connect", connect_and_record)
         assert main(["status"]) == 0
@@ -45,5 +45,5 @@ def test_status_reads_as_many_rows_with_more_retired_workers(
     for workers in (FEW, MANY):
         create_fleet(tmpfs_path / str(workers), workers)
         counts.append(count_status_rows(tmpfs_path / str(workers) / "lead"))
-        assert f"({workers} retired)" in capfd.readouterr().out
+        assert f'"retired":{workers},' in capfd.readouterr().out
     assert counts[0] == counts[1]

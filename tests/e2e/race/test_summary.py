@@ -75,7 +75,7 @@ def test_summary_fits_an_80_by_24_screen(workspace: Workspace) -> None:
     rows = run_in_terminal(workspace, "race", "make the tests pass", *args, *TEST)
     end = rows[max(n for n, row in enumerate(rows) if "\x1b" in row) + 1 :]
     assert 10 < len(end) < 24, end
-    assert "leads with 3/3 passed" in end[0] + end[1]
+    assert "agree: they made the same change" in end[0] + end[1]
     assert "waggle apply" in "".join(end[-3:])
     assert "noise" not in "".join(end)
     assert max(map(len, end)) <= 80

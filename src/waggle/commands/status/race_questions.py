@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from waggle.agents.races.race_status import is_race_running
 from waggle.commands.context import Context
-from waggle.commands.status.summary import RECENT_CANDIDATES
+from waggle.commands.status import summary
 from waggle.commands.worker.summary import WaitingTask
 from waggle.ranking import candidates
 from waggle.state import runs, task_lists
@@ -24,9 +24,10 @@ def list_open_races(context: Context, listed: Collection[str]) -> dict[str, str]
     Races that are still running, and the tasks in `listed`, are left out.
     """
     db = context.space.refresh_view()
-    newest = dict.fromkeys(task for _, task in candidates.list_newest(db, RECENT_CANDIDATES))
+    recent = candidates.list_newest(db, summary.RECENT_CANDIDATES)
+    newest = dict.fromkeys(task for _, task in recent)
     titles = task_lists.read_open_titles(db, newest)
-    queue_tasks = {*listed, *(run.task for run in runs.list_worker_runs(db))} if titles else ()
+    queue_tasks = {*listed, *runs.filter_worker_tasks(db, titles)}
     waiting = [
         task
         for task in newest
