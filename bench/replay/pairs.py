@@ -128,6 +128,11 @@ def _is_source(change: FileChange) -> bool:
     return bool(is_code and change.new)
 
 
+def _only_adds_lines(change: FileChange) -> bool:
+    new_lines = iter(_decode(change.new).split("\n"))
+    return all(line in new_lines for line in _decode(change.old).split("\n"))
+
+
 def race_pair(settings: Settings, pair: Pair, directory: Path, *, is_wrong_first: bool) -> str:
     """Run `work --race 2 --land` on `pair`, and return what landed: right, wrong or nothing."""
     project = ScratchProject(settings, directory, [pair.right])
@@ -169,6 +174,8 @@ def measure_pairs(arguments: argparse.Namespace, directory: Path) -> Iterator[Ro
         ]
         is_small = len(commit.changes) <= CHANGED_FILES_MAX
         if not (tests and is_small and any(map(_is_source, commit.changes))):
+            continue
+        if not all(map(_only_adds_lines, tests)):  # the real commit might need review by itself
             continue
         files = shlex.join(change.path for change in tests)
         checkout.settings = replace(settings, test=arguments.test.replace("{tests}", files))
