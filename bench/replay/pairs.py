@@ -77,11 +77,14 @@ def list_mutated_changes(change: FileChange) -> Iterator[FileChange]:
 
 
 def invert_tests(change: FileChange, names: set[str]) -> FileChange:
-    """Make the pytest tests `names` demand that they fail, as their author misread the task."""
+    """Make the tests `names` demand that they fail, as if their author had misread the task."""
     lines = _decode(change.new).split("\n")
     tests = edits.find_tests(change.path, _decode(change.new))
     for test in sorted(tests, key=lambda test: -test.start):
-        if test.name in names:
+        if test.name in names and edits.detect_language(change.path) == "js":
+            body_lines = lines[test.body : test.end - 1]
+            lines[test.body : test.end - 1] = ["expect(() => {", *body_lines, "}).toThrow();"]
+        elif test.name in names:
             header = f'{test.indent}    with __import__("pytest").raises(BaseException):'
             body = (f"    {line}" for line in lines[test.body : test.end])
             lines[test.body : test.end] = [header, *body]
