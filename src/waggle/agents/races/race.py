@@ -30,6 +30,7 @@ from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
+from waggle.agents.runs.steering import is_run_stopped
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking import candidates
@@ -103,8 +104,8 @@ class Race:
         """The candidates' tests that other candidates failed while this process ran."""
         self.kept_dirs: dict[str, str] = {}
         """The run directories that are kept, with the reason for each."""
-        self._attempts: dict[int, AttemptRunner] = {}
-        """The active attempts by slot. A job in `_jobs` covers a run and its tests."""
+        self._active_slots = set[int]()
+        """The slots of the active attempts. A job in `_jobs` covers a run and its tests."""
         self._jobs: dict[int, asyncio.Task[None]] = {}
         self._stopped_slots = set[int]()
         """The slots of runs that were stopped permanently before their agents started."""
@@ -132,7 +133,7 @@ class Race:
         started.
         """
         was_killed = was_race_interrupted(self.space, self.task.id)
-        async with stop_requests.hold_race(self.space, self.task.id, self._handle_request):
+        async with stop_requests.hold_race(self.space, self.task.id, self._start_and_stop_runs):
             before = await self._snapshot_repository()
             await self._run_all()
             after = await self._snapshot_repository()
@@ -243,14 +244,19 @@ class Race:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
         self._jobs[run.slot] = self._group.create_task(job)
 
-    async def _handle_request(self, action: str, slot: int) -> None:
-        """Start or stop the run in `slot`, as another process has asked."""
-        if action == "begin":
+    def _start_and_stop_runs(self, added_slots: Collection[int]) -> None:
+        """Start the added runs, and finish stopped ones that are queued or paused on a limit.
+
+        An active attempt notices its stop by itself.
+        """
+        for slot in added_slots:
             self._start_added_run(slot)
-        elif slot in self._attempts:
-            await self._attempts[slot].stop()
-        else:
-            self._stop_waiting_run(slot)
+        for slot in self._jobs.keys() - self._active_slots - self._stopped_slots:
+            run = self._find_waiting_run(slot)
+            if run is not None and is_run_stopped(self.space, run):
+                self._stopped_slots.add(slot)
+                self._jobs[slot].cancel()
+                self._schedule_run(run)
 
     def _find_waiting_run(self, slot: int) -> Run | None:
         """Return the run in `slot` if its agent has work left and other jobs are still active."""
@@ -263,14 +269,6 @@ class Race:
         run = self._find_waiting_run(slot)
         if run is not None and slot not in self._jobs and not self.only_slots:
             self._emit("planned", run)
-            self._schedule_run(run)
-
-    def _stop_waiting_run(self, slot: int) -> None:
-        """Finish a run that is queued or paused on a usage limit, using the work that it has."""
-        self._stopped_slots.add(slot)
-        run = self._find_waiting_run(slot)
-        if run is not None and slot in self._jobs:
-            self._jobs[slot].cancel()
             self._schedule_run(run)
 
     async def _execute_run(self, run: Run, *, is_stopped: bool) -> None:
@@ -318,7 +316,7 @@ class Race:
             earlier=earlier,
         )
         attempt.is_stopped = is_stopped
-        self._attempts[run.slot] = attempt
+        self._active_slots.add(run.slot)
         try:
             await self._migrate_legacy_run_dir(run, attempt)
             is_new_dir = not os.path.exists(attempt.directory)  # noqa: ASYNC240 - a quick local check
@@ -334,7 +332,7 @@ class Race:
             await attempt.execute(tree)
             explain_crash(attempt)
         finally:
-            del self._attempts[run.slot]
+            self._active_slots.remove(run.slot)
         self.kept_dirs.pop(attempt.directory, None)
         if attempt.keep_reason is not None:
             self.kept_dirs[attempt.directory] = attempt.keep_reason

@@ -11,7 +11,7 @@ import contextlib
 import glob
 import os
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Literal
 
 from waggle.agents.races.event_log import close_phases
@@ -25,7 +25,7 @@ POLL_INTERVAL_S = 0.2
 ALL_RUNS = 0
 """The slot that means the whole race. Runs are numbered from 1."""
 RequestAction = Literal["stop", "begin"]
-"""Stop a run or the whole race, or start a run that was planned after the race began."""
+"""Stop the whole race, or start a run that was planned after the race began."""
 _REQUEST_PREFIX = "asked-"
 
 
@@ -56,12 +56,12 @@ def pop_pending_requests(space: LocalSpace, task: str) -> list[tuple[str, int]]:
 
 @contextlib.asynccontextmanager
 async def hold_race(
-    space: LocalSpace, task: str, handle_request: Callable[[str, int], Awaitable[None]]
+    space: LocalSpace, task: str, on_poll: Callable[[list[int]], None] = lambda _: None
 ) -> AsyncIterator[None]:
     """Lock the race of `task`, mark it as in progress and serve its requests. Raise `busy`.
 
     `waggle stop`, a termination signal and a closed terminal cancel the caller like Ctrl-C.
-    `handle_request` receives the requests about one run. The caller removes the marker.
+    `on_poll` regularly receives the slots of any runs to begin. The caller removes the marker.
     """
     caller = asyncio.current_task()
     assert caller is not None  # noqa: S101 - this runs inside an event loop
@@ -69,11 +69,10 @@ async def hold_race(
     async def serve_requests() -> None:
         while True:
             await asyncio.sleep(POLL_INTERVAL_S)
-            for action, slot in pop_pending_requests(space, task):
-                if slot == ALL_RUNS:
-                    caller.cancel()
-                else:
-                    await handle_request(action, slot)
+            requests = pop_pending_requests(space, task)
+            if ("stop", ALL_RUNS) in requests:
+                caller.cancel()
+            on_poll([slot for action, slot in requests if action == "begin"])
 
     with schedule_on_signal(get_termination_signals(), caller.cancel), lock_race(space, task):
         await asyncio.to_thread(

@@ -4,6 +4,7 @@ attempt           runs one agent
 run_context       the settings and resources that attempts share
 checkpointer      takes checkpoints during a run and a final one at its end
 conversation      resumes its conversation and follows its output
+steering          notices messages, stops and edits of its task while it runs
 session_files      what a client writes only to its home directory
 sessions          saves their conversations so that they can be resumed
 launcher          builds an agent's command line and environment

@@ -19,8 +19,9 @@ from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.publish import AuthorKind, Claims, publish_commit
 from waggle.agents.runs.reports import AgentReport
-from waggle.agents.runs.run_context import RunContext, RunOptions
+from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
+from waggle.agents.runs.steering import Briefing, Steering, is_run_stopped
 from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     REFUSAL_CODES,
@@ -33,7 +34,6 @@ from waggle.agents.runs.submission import (
 from waggle.clients.output import final_message
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
-from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.sandbox import process
 from waggle.sandbox.base import ProgramStart
@@ -52,16 +52,6 @@ from waggle.worktree.run_dirs import Worktree
 
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
-
-
-def build_agent_identity(run: Run, session: str | None) -> Agent:
-    """Return the identity of a run's agent, based on what the user specified.
-
-    If the user named no model, the client or program is the agent's family, because its runs make
-    the same mistakes. A client's output also names a model, but an agent can write to that output
-    and could claim another model's track record.
-    """
-    return Agent(name=run.name, session=session, model=run.model, vendor=run.vendor)
 
 
 class AttemptRunner:
@@ -91,7 +81,7 @@ class AttemptRunner:
         self.earlier = earlier
         self.start_commit = (earlier and earlier.commit) or start_commit
         self._publish = publish or self._publish_candidate
-        self.prompt = prompt
+        self.prompt = self._planned_prompt = prompt
         self.run = run
         self.options = options
         self.run_context = run_context
@@ -114,11 +104,15 @@ class AttemptRunner:
         """Descriptions of the work in the run directory that no candidate contains."""
         self.keep_reason: str | None = None
         """The reason why the run directory must be kept, if there is one."""
+        self.steering = Steering(space, task, run, self.by, earlier)
         self.is_stopped = False
-        """Whether the user has stopped the run permanently."""
+        """Whether the user has stopped the run."""
+        self.submits_when_stopped = True
+        """Whether a stopped run's work becomes a candidate, as opposed to staying a checkpoint."""
+        self._is_redirected = False
+        """Whether the agent was interrupted so that it can be told something."""
         self._shared_file_edits: agent_edits.FileEdits = {}
         """The agent's edits to its copies of shared files."""
-        self._process: asyncio.subprocess.Process | None = None
         self._question = ""
 
     # --- Preparation -----------------------------------------------------------------------------
@@ -155,17 +149,10 @@ class AttemptRunner:
 
     # --- Running the agent -----------------------------------------------------------------------
 
-    async def stop(self) -> None:
-        """Stop the agent permanently, unless it has exited. Its work so far is its candidate."""
-        if self._process is None:
-            self.is_stopped = True
-        elif self._process.returncode is None:  # otherwise its PID may have been reused
-            self.is_stopped = True
-            await process.stop_process(self._process)
-
     async def execute(self, tree: Worktree) -> None:
         """Run the agent to completion and record the outcome."""
         process_end = read_cache_file(self.outcome_path, ProcessEnd)
+        self.is_stopped |= process_end is None and is_run_stopped(self.space, self.run)
         try:
             if process_end is None and not self.is_stopped:
                 process_end = await self._run_agent(tree)
@@ -180,7 +167,9 @@ class AttemptRunner:
             uncaptured_files.mark_unsaved(self.directory)
             raise
         except WaggleError as error:
-            if was_git_killed_by_signal(error) or isinstance(error, ServiceError):
+            # A terminal sends Ctrl-C to both git and the race.
+            was_git_killed = isinstance(error, GitFailedError) and error.status < 0
+            if was_git_killed or isinstance(error, ServiceError):
                 raise
             self._record_run_end("crashed", process_end, f"{error.message}. {error.next_step}")
             await self._save_session(tree)
@@ -202,17 +191,37 @@ class AttemptRunner:
         return process_end
 
     async def _run_agent(self, tree: Worktree) -> ProcessEnd:
-        """Run the agent, and start over if its client cannot resume the conversation."""
-        process_end = await self._run_with_services(tree, restart=False)
-        has_failed = process_end.exit and not (self.is_stopped or process_end.timed_out)
-        if has_failed and self.conversation.has_failed_to_resume():
-            self._emit(
-                "warning",
-                message="the client could not resume the conversation; starting a new one",
-            )
+        """Run the agent until it ends by itself or is stopped, and resume it with any news.
+
+        Start over if its client cannot resume the conversation.
+        """
+        restart, duration_ms = False, 0
+        while True:
+            self._is_redirected = False
+            process_end = await self._run_with_services(tree, restart=restart)
+            duration_ms += process_end.duration_ms
+            was_ended = self.is_stopped or self._is_redirected or process_end.timed_out
+            has_failed = bool(process_end.exit) and not was_ended
+            restart = has_failed and not restart and self.conversation.has_failed_to_resume()
+            has_late_news = not process_end.exit and self.steering.has_news()
+            if restart:
+                message = "the client could not resume the conversation; starting a new one"
+                self._emit("warning", message=message)
+            elif self.is_stopped or not (self._is_redirected or has_late_news):
+                return msgspec.structs.replace(process_end, duration_ms=duration_ms)
             process.remove_pid_file(self.outcome_path)
-            process_end = await self._run_with_services(tree, restart=True)
-        return process_end
+
+    async def _watch_log(
+        self, agent_process: asyncio.subprocess.Process, briefing: Briefing, exited: asyncio.Event
+    ) -> None:
+        """Interrupt the agent if there is a stop or news for it."""
+        is_client = self.command.output_format is not None
+        action = await self.steering.wait_for_action(
+            briefing, exited, lambda: not is_client or self.conversation.reader.has_events
+        )
+        if action and agent_process.returncode is None:  # otherwise its PID may have been reused
+            self.is_stopped, self._is_redirected = action == "stop", action == "redirect"
+            await process.stop_process(agent_process)
 
     async def _run_with_services(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
         async with ServiceRun(
@@ -226,18 +235,19 @@ class AttemptRunner:
     async def _run_client(
         self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
     ) -> ProcessEnd:
+        briefing = self.steering.build_briefing(self._planned_prompt)
+        self.prompt = briefing.prompt
         start, stdin = await asyncio.to_thread(
-            self._build_start_and_stdin, tree, gateway, services, restart=restart
+            self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
         )
+        briefing.write_to_transcript(self.log_path)
         for warning in self.run_context.logins.take_warnings():
             self._emit("warning", message=warning)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
         agent_process = await process.start_program(start, stdin, self.log_path, self.pid_file)
-        self._process = agent_process
-        if self.is_stopped:  # the stop request arrived before the process existed
-            await process.stop_process(agent_process)
-        self._emit("started", log=self.log_path)
+        self._emit("started", log=self.log_path, message="; ".join(briefing.summary) or None)
         exited = asyncio.Event()
+        watch_task = asyncio.create_task(self._watch_log(agent_process, briefing, exited))
         checkpoint_task = asyncio.create_task(
             self.checkpointer.save_periodically(tree, exited, self.options.checkpoint_s)
         )
@@ -256,6 +266,10 @@ class AttemptRunner:
             outcome = await process.wait_for_process(
                 agent_process, self.options.timeout_s, self.pid_file, self.log_path
             )
+            if not (outcome.exit or self.is_stopped):  # it may have been too quick for the watcher
+                self.steering.record_delivery(briefing)
+            if self._is_redirected or (self.is_stopped and not self.submits_when_stopped):
+                return outcome  # The run is not over, so a worker that takes it over resumes it.
             if not self.is_stopped:
                 services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
             return self._save_process_end(outcome)
@@ -263,18 +277,24 @@ class AttemptRunner:
             # This also runs when the operator stops the race: the agent's work so far is saved, and
             # a resumed race continues from it.
             exited.set()
-            # Unlike `gather`, `wait` leaves both running if this task is cancelled a second time.
-            for finished in (await asyncio.wait((checkpoint_task, output_task)))[0]:
+            # Unlike `gather`, `wait` leaves them running if this task is cancelled a second time.
+            for finished in (await asyncio.wait((watch_task, checkpoint_task, output_task)))[0]:
                 finished.result()
             await asyncio.to_thread(self.run_context.logins.sync_and_untrack_home, tree.home)
 
     def _build_start_and_stdin(
-        self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
+        self,
+        tree: Worktree,
+        gateway: NetworkGateway,
+        services: ServiceRun,
+        briefing: Briefing,
+        *,
+        restart: bool,
     ) -> tuple[ProgramStart, bytes]:
         """Return how to start the client in `tree`, and its standard input."""
         test_env = self.run_context.test_env
         prompt = self.conversation.prepare(
-            tree, self.prompt, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
+            tree, briefing, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
         )
         home = test_env.sandbox.get_home_dir(tree)
         return build_program_start_and_stdin(
@@ -305,6 +325,10 @@ class AttemptRunner:
             self.keep_reason = "the agent can be resumed"
             self.run_context.logins.record_pause(tree.home, summary.error.kind)
             self._record_run_end("paused", process_end, summary.error.message)
+            return
+        if self.is_stopped and not self.submits_when_stopped:
+            self.keep_reason = "the agent can be resumed"
+            self._record_run_end("stopped", process_end, "stopped by the user")
             return
         crashed = process_end.exit != 0 and not process_end.timed_out
         status: EndStatus = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
@@ -360,6 +384,7 @@ class AttemptRunner:
                 unfinished=format_unfinished_reason(status, process_end.exit),
                 question=self._question,
                 denied_hosts=self._denied.hosts,
+                text_hash=self.steering.text_hash,
             )
             delivered = await self._publish(submission)
         except WaggleError as error:
@@ -536,6 +561,7 @@ class AttemptRunner:
             cost_microusd=self.conversation.cost_microusd,
             model=summary.model,
             session=summary.session,
+            text_hash=self.steering.text_hash,
         )
         self.space.append(Draft(body=body), self.by)
         self._emit(
@@ -564,8 +590,3 @@ class AttemptRunner:
         self.on_event(
             Event(event=event, task=self.task.id, slot=self.run.slot, agent=self.by.name, **fields)  # type: ignore[arg-type]
         )
-
-
-def was_git_killed_by_signal(error: WaggleError) -> bool:
-    """Return whether a signal killed git. A terminal sends Ctrl-C to both git and the race."""
-    return isinstance(error, GitFailedError) and error.status < 0

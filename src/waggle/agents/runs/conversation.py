@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from waggle.agents.command_lines import AgentCommand
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
+from waggle.agents.runs.steering import Briefing
 from waggle.clients import get_client
 from waggle.clients.output.client_errors import ClientFailure
 from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
@@ -68,11 +69,11 @@ class Conversation:
         """The cost of this run, including before it was resumed."""
         return subtract_billed(self.reader.summary.cost_microusd, self._billed.cost_microusd)
 
-    def prepare(self, tree: Worktree, prompt: str, *, restart: bool, own_home: bool) -> str:
+    def prepare(self, tree: Worktree, briefing: Briefing, *, restart: bool, own_home: bool) -> str:
         """Find the conversation to resume, if there is one, and return the prompt to send.
 
-        `restart` begins a new conversation with `prompt`. `own_home` says whether the agent has its
-        own home directory.
+        `restart` begins a new conversation. `own_home` says whether the agent has its own home
+        directory.
         """
         earlier = self._earlier
         if not restart:
@@ -81,6 +82,7 @@ class Conversation:
             read_session_files(self.reader, self._command.client, tree.home)
         before, usage = self.reader.summary, self.reader.usage
         self.session_id = None if restart else before.session
+        is_own_session = self.session_id is not None
         if self.session_id is None:
             usage.close_conversation()
         if earlier is not None and self.session_id is None and not restart:
@@ -91,7 +93,11 @@ class Conversation:
         self.reader = self._create_reader(replace(before, session=self.session_id))
         self.reader.usage, self._tokens_at_start = usage, before.tokens
         self.reader.directories.insert(0, tree.tree)  # only some sandboxes move it to the original
-        return earlier.message if earlier is not None and self.session_id else prompt
+        if self.session_id is None:
+            return briefing.prompt
+        if is_own_session and briefing.news:
+            return briefing.news
+        return f"{earlier.message}\n\n{briefing.news}".strip() if earlier else briefing.task_prompt
 
     def build_reader_from_log(self) -> TranscriptReader:
         """Return a reader that has read what this run printed before it was paused or killed."""

@@ -47,3 +47,13 @@ class RunContext(Struct, frozen=True, kw_only=True):
     test_env: TestEnvironment
     brokers: BrokerPool
     logins: LoginManager
+
+
+def build_agent_identity(run: Run, session: str | None) -> Agent:
+    """Return the identity of a run's agent, based on what the user specified.
+
+    If the user named no model, the client or program is the agent's family, because its runs make
+    the same mistakes. A client's output also names a model, but an agent can write to that output
+    and could claim another model's track record.
+    """
+    return Agent(name=run.name, session=session, model=run.model, vendor=run.vendor)

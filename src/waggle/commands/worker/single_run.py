@@ -13,9 +13,9 @@ from waggle.agents.events import Event
 from waggle.agents.races import feedback, race_status, stop_requests
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import explain_crash, remove_saved_run_dirs
-from waggle.agents.runs.attempt import AttemptRunner, build_agent_identity
+from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
-from waggle.agents.runs.run_context import RunContext, RunOptions
+from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
@@ -131,11 +131,7 @@ async def _execute_with_lock(attempt: AttemptRunner) -> None:
     """Execute `attempt` and remove its directory. An error only leaves the run unfinished."""
     space, task, run = attempt.space, attempt.task, attempt.run
 
-    async def handle_request(action: str, slot: int) -> None:
-        if (action, slot) == ("stop", run.slot):
-            await attempt.stop()
-
-    async with stop_requests.hold_race(space, task.id, handle_request):
+    async with stop_requests.hold_race(space, task.id):
         finished = asyncio.Event()
         login_task = asyncio.create_task(attempt.run_context.logins.sync_periodically(finished))
         try:

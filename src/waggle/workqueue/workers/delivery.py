@@ -21,8 +21,8 @@ from waggle.agents.reviews.reviewer import (
     load_task_text,
     review_candidate,
 )
-from waggle.agents.runs.attempt import build_agent_identity
 from waggle.agents.runs.publish import WorkerReport, publish_commit
+from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent

@@ -200,6 +200,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             ),
             earlier=earlier,
         )
+        attempt.submits_when_stopped = False
         try:
             tree = await attempt.get_or_create_worktree()
             await attempt.execute(tree)

@@ -1,0 +1,176 @@
+"""Redirect a running agent: notice messages, stops and edits of its task, and tell it about them.
+
+The log says which messages a run has received, and a file holds the text that it saw last. Both are
+written once the client has started, so a kill can repeat a message but never lose it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from typing import Literal
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs.sessions import EarlierWork, get_session_dir
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state import steering
+from waggle.state.runs import Run
+from waggle.state.tasks import Task, find_task
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.view.trust import get_trusted_replicas
+
+POLL_INTERVAL_S = 0.3
+"""How often a running attempt looks at the log."""
+CLIENT_START_S = 10.0
+"""After this long, a client that has printed no event is assumed to have stored its prompt."""
+_SEEN_SUFFIX = ".task.json"
+_EDITED = "The task was edited while you worked. It now says:\n\n{}"
+_WITHDRAWN = """\
+Your files may contain work for an earlier text of the task, which no longer applies. Change or
+remove whatever does not fit the current one. The earlier text was:
+
+{}"""
+_MESSAGE = "Message from the user, which takes precedence over the task:\n\n{}"
+_CONTINUE = "Continue from the files as they are now, and finish the task."
+
+
+class TaskText(Struct, frozen=True):
+    """A task's text as an agent gets it."""
+
+    digest: str
+    text: str
+
+
+class Briefing(Struct, frozen=True, kw_only=True):
+    """What to tell an agent when its client starts."""
+
+    prompt: str
+    """Everything that a new conversation needs."""
+    task_prompt: str
+    """The same without the messages, for a conversation that is resumed without news."""
+    news: str
+    """What a resumed conversation has not been told, or ""."""
+    summary: list[str]
+    """The news for the transcript, one item to a line."""
+    text: TaskText
+    message_ids: tuple[str, ...]
+    """The messages in `news`."""
+
+    def write_to_transcript(self, log_path: str) -> None:
+        """Append the news to the agent's log."""
+        with open(log_path, "a", encoding="utf-8", errors="replace") as file:
+            file.writelines(f"\nwaggle: {line}\n" for line in self.summary)
+
+
+def is_run_stopped(space: LocalSpace, run: Run) -> bool:
+    """Return whether a person has asked `run`, which is on this device, to stop."""
+    db = space.refresh_view()
+    return steering.is_run_stopped(db, run, space.replica, get_trusted_replicas(db, space.replica))
+
+
+class Steering:
+    """Tracks what the agent of one run has been told."""
+
+    def __init__(
+        self, space: LocalSpace, task: Task, run: Run, by: Agent, earlier: EarlierWork | None
+    ) -> None:
+        self._space = space
+        self._run = run
+        self._by = by
+        self._path = get_session_dir(space, task.id, run) + _SEEN_SUFFIX
+        self._planned = self._load_text(task)
+        """The text in the prompt that the caller built."""
+        own = read_cache_file(self._path, TaskText)
+        self._has_started = own is not None
+        """Whether the run's client has been given its first prompt."""
+        previous_path = earlier and earlier.session_dir and earlier.session_dir + _SEEN_SUFFIX
+        self._seen = own or (read_cache_file(previous_path, TaskText) if previous_path else None)
+
+    @property
+    def text_hash(self) -> str:
+        """The hash of the text that the agent saw last."""
+        return (self._seen or self._planned).digest
+
+    def has_news(self) -> bool:
+        """Return whether a message waits for the agent, or its task was edited."""
+        task = find_task(self._space.refresh_view(), self._run.task)
+        has_message = any(is_pending for _, is_pending in self._list_messages())
+        return has_message or self.text_hash not in task_text.list_current_hashes(self._space, task)
+
+    def build_briefing(self, planned_prompt: str) -> Briefing:
+        """Bring `planned_prompt` up to date with the task's text and messages."""
+        task = find_task(self._space.refresh_view(), self._run.task)
+        current, messages = self._load_text(task), self._list_messages()
+        parts = [planned_prompt.replace(self._planned.text, current.text, 1)]
+        if current.text not in parts[0]:  # it changed while the caller built the prompt
+            parts.append(_EDITED.format(current.text))
+        news, summary = [], []
+        if self._seen and self.text_hash not in task_text.list_current_hashes(self._space, task):
+            withdrawn = _WITHDRAWN.format(prompts.fence_as_data(self._seen.text))
+            parts.append(withdrawn)
+            news += [_EDITED.format(current.text), withdrawn]
+            summary.append("the task was edited; continuing with its new text")
+        parts += [_MESSAGE.format(message.text) for message, _ in messages]
+        pending = [message for message, is_pending in messages if is_pending]
+        news += [_MESSAGE.format(message.text) for message in pending]
+        summary += [
+            f"continuing with the message: {' '.join(item.text.split())}" for item in pending
+        ]
+        if self._has_started and len(parts) > 1:
+            parts.append(_CONTINUE)
+        return Briefing(
+            prompt="\n\n".join(parts),
+            task_prompt=parts[0],
+            news="\n\n".join([*news, _CONTINUE]) if news else "",
+            summary=summary,
+            text=current,
+            message_ids=tuple(message.id for message in pending)[: steering.RECEIPT_MESSAGES_MAX],
+        )
+
+    async def wait_for_action(
+        self, briefing: Briefing, exited: asyncio.Event, has_prompt: Callable[[], bool]
+    ) -> Literal["stop", "redirect"] | None:
+        """Watch the log while a client runs with `briefing`; return None once it has `exited`.
+
+        `has_prompt` returns whether the client has stored its prompt. An interruption before that
+        would lose it.
+        """
+        clock, is_delivered = asyncio.get_running_loop().time, False
+        deadline = clock() + CLIENT_START_S
+        while True:
+            with contextlib.suppress(WaggleError, OSError):  # on a full disk, try again later
+                if not is_delivered and (has_prompt() or clock() > deadline):
+                    self.record_delivery(briefing)
+                    is_delivered = True
+                if is_run_stopped(self._space, self._run):
+                    return "stop"
+                if is_delivered and self.has_news():
+                    return "redirect"
+            with contextlib.suppress(TimeoutError):  # time to look again
+                async with asyncio.timeout(POLL_INTERVAL_S):
+                    await exited.wait()
+                    return None
+
+    def record_delivery(self, briefing: Briefing) -> None:
+        """Record that the client has started with `briefing`."""
+        write_private_file(self._path, msgspec.json.encode(briefing.text).decode())
+        self._seen, self._has_started = briefing.text, True
+        pending = (message.id for message, is_pending in self._list_messages() if is_pending)
+        if ids := tuple(item for item in pending if item in briefing.message_ids):
+            body = steering.MessageReceipt(task=self._run.task, slot=self._run.slot, messages=ids)
+            self._space.append(Draft(body=body), self._by)
+
+    def _load_text(self, task: Task) -> TaskText:
+        # The hash comes first, so that a concurrent edit makes the result out of date.
+        digest = task_text.hash_task_text(self._space, task)
+        return TaskText(digest, prompts.load_prompt_with_note(self._space, task))
+
+    def _list_messages(self) -> list[tuple[steering.StoredMessage, bool]]:
+        db, replica = self._space.refresh_view(), self._space.replica
+        return steering.list_messages(db, self._run, replica, get_trusted_replicas(db, replica))
