@@ -1,0 +1,60 @@
+"""A running agent is interrupted, and continues its conversation with what is new."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+
+from tests.e2e.race.test_review_comments import install_client
+from tests.support.race.workspace import TEST, Workspace, wait_until
+
+
+def test_conversation_gets_each_message_and_edit_once_across_a_kill(workspace: Workspace) -> None:
+    def wait_in_turn(name: str) -> str:
+        return f"RUN exec({workspace.mark_script(name) + workspace.wait_script('never')!r})\n"
+
+    def await_turn(name: str) -> None:
+        wait_until(lambda: workspace.count_marks(name) == 1, f"the turn {name}")
+
+    install_client(workspace)
+    first = f"use crimson\n{wait_in_turn('task')}"
+    race = workspace.start("race", first, "--agent", "claude", "--test", TEST, group=True)
+    task = race.wait_for_event("started")["task"]
+    await_turn("task")
+    workspace.json("remark", task, f"keep the parser\n{wait_in_turn('message')}")
+    await_turn("message")
+    os.killpg(race.process.pid, signal.SIGKILL)
+    race.finish()
+
+    workspace.json("task", "edit", task, "--prompt", "use teal")
+    workspace.unblock("never")  # The quoted old text has the fake client's instruction.
+    resumed = workspace.waggle("race", "--resume", "--task", task, "--json")
+    (candidate,) = workspace.json("show", task)["candidates"]
+    prompts = json.loads(workspace.content(candidate["commit"], "prompts.json"))
+    assert ["keep the parser" in prompt for prompt in prompts] == [False, True, False], resumed
+    assert "crimson" not in prompts[1]
+    assert prompts[2].index("use teal") < prompts[2].index("use crimson")
+    assert (len(workspace.entries("steer.receipt")), len(resumed.result["runs"])) == (1, 1)
+    passages = workspace.json("transcript", task, "claude")["passages"]
+    assert any("keep the parser" in passage["text"] for passage in passages)
+
+
+def test_plain_command_restarts_with_its_task_the_message_and_its_files(
+    workspace: Workspace,
+) -> None:
+    agent = workspace.write_agent(
+        "plain",
+        "import os, sys\nprompt = sys.stdin.read()\nif os.path.exists('part.txt'):\n"
+        "    open('prompt.txt', 'w').write(prompt)\n    sys.exit()\n"
+        f"open('part.txt', 'w').write('half')\n{workspace.mark_script('working')}"
+        + workspace.wait_script("never"),
+    )
+    race = workspace.start("race", "write a report", "--agent", agent)
+    task = race.wait_for_event("started")["task"]
+    wait_until(lambda: workspace.count_marks("working") == 1, "the agent's start")
+    workspace.json("remark", task, "keep it short")
+    result = race.finish().result
+    assert [run["status"] for run in result["runs"]] == ["done"]
+    prompt = workspace.content(result["winner"]["commit"], "prompt.txt")
+    assert (prompt.count("write a report"), prompt.count("keep it short")) == (1, 1)
