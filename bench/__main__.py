@@ -9,6 +9,7 @@ import sys
 BENCHMARKS = {
     "speed": ("speed", "the cost of commands, appends and a large log"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
+    "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),
     "services": ("services", "the cost and the isolation of a PostgreSQL server for every run"),
     "forge": ("forge", "API requests to GitHub, GitLab and Gitea, when idle and for each task"),

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import memory, modes, pair_review, skill, work_queue
+from bench.clients import memory, modes, pair_review, skill, steering, work_queue
 from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import (
@@ -196,6 +196,7 @@ def main() -> None:
         memory.write_section(programs["claude"], args.out)
         work_queue.write_section(programs, args.out)
         pair_review.write_section(programs, args.out)
+        steering.write_section(programs, args.out)
     print(f"wrote {args.out}")
 
 
