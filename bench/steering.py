@@ -89,7 +89,7 @@ class Devices:
         delays = []
         for _ in range(count):
             # Do not fall into step with the worker's polling.
-            time.sleep(1 + random.uniform(0, LOCAL_INTERVAL_S))  # noqa: S311
+            time.sleep(1 + random.uniform(0, LOCAL_INTERVAL_S))
             self.sent += 1
             start = time.time()
             self.waggle(sender, "remark", self.task, f"message-{self.sent}")
@@ -97,24 +97,21 @@ class Devices:
         return delays
 
     def connect_directly(self) -> None:
-        """Start both daemons, and refuse pushes once they have found each other."""
+        """Start both daemons, refuse pushes, and wait until a message gets through."""
         for clone in (self.near, self.far):
             self.start(clone, "up")
-        deadline = time.monotonic() + TIMEOUT_S
-        while not self.waggle(self.far, "peers")["peers"]:
-            if time.monotonic() > deadline:
-                raise TimeoutError("the daemons did not connect")
-            time.sleep(1)
         hook = self.hub / "hooks" / "pre-receive"
         hook.parent.mkdir(exist_ok=True)
         hook.write_text("#!/bin/sh\nexit 1\n", encoding="utf-8")
         hook.chmod(0o755)
+        self.measure(self.far, 1)
 
 
 def format_row(route: str, delays: list[float], goal: str, goal_s: float) -> str:
-    """Return a row of the table. The goal is met only if every message meets it."""
+    """Return a row of the table."""
     outcome = f"{sum(delay < goal_s for delay in delays)} of {len(delays)}"
-    return f"| {route} | {statistics.median(delays):.1f} s | {max(delays):.1f} s | {goal} | {outcome} |"
+    times = f"{statistics.median(delays):.1f} s | {max(delays):.1f} s"
+    return f"| {route} | {times} | {goal} | {outcome} |"
 
 
 def main() -> None:
