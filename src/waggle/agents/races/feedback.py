@@ -78,7 +78,7 @@ def build_prompt_and_earlier_work(
     # Only its own questions: those of other agents in the race would reveal their work.
     questions = [question for _, question in chain]
     earlier = resume.build_earlier_work_for_race(space, run, questions[-1], candidate, commit)
-    return prompt + resume.format_answers(questions), earlier
+    return prompt + prompts.format_answers(questions), earlier
 
 
 def _build_prompt_and_work_from_review(

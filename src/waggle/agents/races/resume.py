@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import textwrap
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
+from waggle.agents.runs.prompts import format_answers
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import (
@@ -37,17 +35,6 @@ def build_resume_prompt_and_work(
     questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
     earlier = _build_earlier_work_of_asker(space, run, question)
     return prompt + format_answers(questions), earlier if earlier.session else None
-
-
-def format_answers(questions: Iterable[AgentQuestion]) -> str:
-    """Return the answered `questions` as text to append to a prompt; "" if there are none."""
-    exchanges = [
-        f"An agent asked:\n\n{_format_blockquote(question.text)}\n\nThe operator answered:\n\n"
-        f"{question.answer}"
-        for question in questions
-        if question.answer is not None
-    ]
-    return "\n\n---\n\n" + "\n\n".join(exchanges) if exchanges else ""
 
 
 def list_questions_leading_to_run(space: LocalSpace, run: Run) -> list[tuple[Run, AgentQuestion]]:
@@ -85,7 +72,3 @@ def _build_earlier_work_of_asker(
     if asker is not None and asker.base != run.base:
         message += _BASE_MOVED
     return build_earlier_work(space, asker, run, message)
-
-
-def _format_blockquote(text: str) -> str:
-    return textwrap.indent(text, "> ", lambda _line: True)

@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.agents.races.resume import format_answers
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.runs import prompts
 from waggle.agents.runs.query import ClientAnswer, query_agent
@@ -115,7 +114,7 @@ def load_task_text(space: LocalSpace, task: Task) -> str:
     """Return `task` as a reviewer gets it: with its note and the operator's answers."""
     db = space.refresh_view()
     questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
-    return f"{prompts.load_prompt_with_note(space, task)}{format_answers(questions)}"
+    return f"{prompts.load_prompt_with_note(space, task)}{prompts.format_answers(questions)}"
 
 
 async def review_candidate(

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+import textwrap
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -22,6 +23,7 @@ from waggle.view.trust import get_trusted_replicas
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
+    from waggle.state.agent_questions import AgentQuestion
     from waggle.state.tasks import Task
 
 _PROMPT_FILE = "prompt.md"
@@ -112,3 +114,18 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
         "cat-file", "blob", f"{directory}/{_PROMPT_FILE}", ok_statuses=(0, 128)
     )
     return content.decode() if content.decode().startswith(start) else task.prompt
+
+
+def format_answers(questions: Iterable[AgentQuestion]) -> str:
+    """Return the answered `questions` as text to append to a prompt; "" if there are none."""
+    exchanges = [
+        f"An agent asked:\n\n{_format_blockquote(question.text)}\n\nThe operator answered:\n\n"
+        f"{question.answer}"
+        for question in questions
+        if question.answer is not None
+    ]
+    return "\n\n---\n\n" + "\n\n".join(exchanges) if exchanges else ""
+
+
+def _format_blockquote(text: str) -> str:
+    return textwrap.indent(text, "> ", lambda _line: True)

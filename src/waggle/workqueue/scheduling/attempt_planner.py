@@ -9,7 +9,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.races.resume import format_answers
+from waggle.agents.runs.prompts import format_answers
 from waggle.space import LocalSpace
 from waggle.state.costs import rank_agents_by_price
 from waggle.testrunner.runner import TestEnvironment
