@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Entry, Id, Name
 from waggle.state.remarks import TEXT_CHARS_MAX, list_comments_for_run
-from waggle.state.runs import Run, get_plan_timestamp
+from waggle.state.runs import Run, get_plan_timestamp, list_runs
 from waggle.state.tasks import read_task_fields
 from waggle.view.view import Tables
 
@@ -148,6 +148,21 @@ def list_messages(
         for message in list_task_messages(db, run.task, trusted)
         if message.agent in {None, run.name} or message.at < planned_at
     ]
+
+
+def find_missed_messages(
+    db: sqlite3.Connection, task: str, trusted: Collection[str]
+) -> dict[str, str]:
+    """Return the agents of `task`, as `replica/agent`, that lack a message, each with its id."""
+    if not list_task_messages(db, task, trusted):
+        return {}
+    return {
+        f"{replica}/{run.name}": message.id
+        for replica in trusted
+        for run in list_runs(db, task, replica)
+        for message, is_pending in list_messages(db, run, replica, trusted)
+        if is_pending
+    }
 
 
 def list_stops(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from waggle.agents.runs import prompts
 from waggle.ranking import candidates
+from waggle.state.steering import find_missed_messages
 from waggle.state.tasks import list_kept_hashes
 from waggle.view.trust import get_trusted_replicas
 
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from waggle.space import LocalSpace
     from waggle.state.tasks import Task
 
-OUTDATED_REASON = "out of date: the task's text has changed since it was made"
+OUTDATED_REASON = "out of date: the task was edited or got a message since it was made"
 _TICKED_CHECKBOX = re.compile(r"^([ \t>]*(?:[-*+]|\d{1,9}[.)])[ \t]+)\[[xX]\]", re.MULTILINE)
 
 
@@ -43,8 +44,13 @@ def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
 def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
     """Return the candidates that were made for another text, oldest first, with its hash.
 
+    A candidate whose agent missed a message counts too, with that message's id as its hash.
     This includes those that have landed. Candidates of earlier versions have no hash.
     """
-    hashes = candidates.read_text_hashes(space.refresh_view(), task.id)
+    db = space.refresh_view()
+    hashes = candidates.read_text_hashes(db, task.id)
+    missed = find_missed_messages(db, task.id, get_trusted_replicas(db, space.replica))
+    for author, message in missed.items():
+        hashes |= {own: message for own, _ in candidates.list_author_commits(db, task.id, author)}
     current = list_current_hashes(space, task) if hashes else frozenset()
     return {candidate: digest for candidate, digest in hashes.items() if digest not in current}

@@ -8,7 +8,6 @@ invited_review   which candidates of invited workers need a review
 merge_order      which candidate is merged next
 blame            test failures that keep a candidate off the branch
 forge_state      what pull requests and their feedback mean for the queue
-steered_tasks    what a person's messages and stops mean for it
 commit_message   the agent's message with waggle's trailers
 refs             the local branches waggle/next and waggle/review
 branch_tests     runs the branch's tests

@@ -19,7 +19,7 @@ from waggle.ranking import candidates, rulings
 from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.space import LocalSpace
-from waggle.state import branch, claims, forge, pauses, runs, task_lists
+from waggle.state import branch, claims, forge, pauses, runs, steering, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.branch import TreeTestResult
 from waggle.state.fields import FieldWrite
@@ -49,7 +49,6 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
-from waggle.workqueue.integration.steered_tasks import apply_steering
 
 EARLY_EXIT_MS = 60_000
 FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
@@ -106,6 +105,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
     )
     edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note"))}
+    edited.update(steering.list_steered_tasks(db))
     queued_candidates |= {
         candidate: msgspec.structs.replace(queued_candidates[candidate], outdated_text=text_hash)
         for task in listed
@@ -140,7 +140,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
-    loaded = QueueState(
+    return QueueState(
         tasks=apply_issue_links(tasks, records),
         candidates=queued_candidates,
         attempts=attempts,
@@ -167,7 +167,6 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(db),
     )
-    return apply_steering(db, trusted, loaded)
 
 
 def _list_flaky_tests(
@@ -365,6 +364,14 @@ def _load_tasks(
             else 0,
             is_trusted=not untrusted,
             untrusted_device=untrusted[0] if untrusted else "",
+        )
+    for task_id in loaded.keys() & steering.list_steered_tasks(db):
+        # Like an edit, a message allows new attempts.
+        sent = (message.at for message in steering.list_task_messages(db, task_id, trusted))
+        loaded[task_id] = msgspec.structs.replace(
+            loaded[task_id],
+            edited_at=max((loaded[task_id].edited_at, *sent)),
+            is_stopped=bool(steering.list_stops(db, task_id, trusted)),
         )
     return loaded
 

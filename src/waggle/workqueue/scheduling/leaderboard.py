@@ -89,7 +89,7 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
         raise WaggleError(
             "invalid",
             f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
-            f"`waggle work` has an agent revise it. If the change fits the new text, run `waggle "
+            f"`waggle work` has an agent revise it. If it fits the edited text, run `waggle "
             f"task edit {shorten_id(task)} --keep` and try again.",
         )
 

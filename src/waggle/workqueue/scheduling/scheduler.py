@@ -55,7 +55,7 @@ DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
 _STOPPED_REASON = "`waggle remark` or `waggle task edit` continues it"
 
-TEXT_CHANGED_REASON = "its text has changed, so its candidate needs a revision"
+TEXT_CHANGED_REASON = "it was edited or got a message, so its candidate needs a revision"
 
 TaskState = Literal[
     "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped", "stopped"
