@@ -136,14 +136,18 @@ class AttemptPlanner:
         outdated = _find_outdated_candidate(queue_state.candidates.values(), task.id)
         if outdated and not joined_attempt and scheduled.failures < FRESH_START_FAILURES:
             initial_change = initial_change or (outdated.base, outdated.commit)
-            change = format_diff_for_prompt(self._space.repository, outdated.base, outdated.commit)
-            extra_prompt += _OUTDATED_PROMPT.format(change=change)
+            extra_prompt += self._describe_outdated(outdated)
         return replace(
             plan,
             initial_change=initial_change,
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
+
+    def _describe_outdated(self, old: QueuedCandidate) -> str:
+        """Return the part of a prompt that asks to fit `old` to the task's new text."""
+        change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
+        return _OUTDATED_PROMPT.format(change=change)
 
     def _describe_rebase(self, snapshot: Snapshot, old: QueuedCandidate) -> str:
         """Return the part of a prompt that asks for a rebase of `old`, and says why."""
