@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 
 import msgspec
 from msgspec import Struct
@@ -80,12 +81,9 @@ def refresh_allowed_signers(journal: Journal, logs: SegmentReader) -> str:
     tips = [item for space in journal.list_spaces() for item in journal.get_all_tips(space).items()]
     keys = {}
     for replica, ends in tips:
-        if replica in listed_replicas:
-            continue
-        try:
-            keys[replica] = logs.get_signing_key(ends[0][0])
-        except (MissingObjectError, ValueError):
-            continue  # `waggle verify` reports the invalid segment
+        if replica not in listed_replicas:
+            with suppress(MissingObjectError, ValueError):  # `waggle verify` reports it
+                keys[replica] = logs.get_signing_key(ends[0][0])
     return add_allowed_signers(store_dir, keys)
 
 
@@ -450,11 +448,9 @@ class JournalCommitter:
         return oid
 
     def _reproduce_segment(self, plan: SegmentPlan, oid: str) -> bool:
-        try:
+        with suppress(msgspec.DecodeError):  # a journal line is corrupt
             if self._write_segment(plan) == oid:
                 return True
-        except msgspec.DecodeError:
-            pass  # a journal line is corrupt
         try:
             segment = SegmentReader(self.objects).read_segment(
                 oid, plan.space, self.journal.replica

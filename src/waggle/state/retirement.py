@@ -13,7 +13,7 @@ from typing import ClassVar
 from waggle.log.entry import Agent, Body, Count, Entry
 from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement
-from waggle.space import LocalSpace
+from waggle.space import Draft, LocalSpace
 from waggle.view import pools
 from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.view import Tables
@@ -75,8 +75,6 @@ RETIREMENT_FOLD = RetirementFold()
 
 def retire_own_device(space: LocalSpace, agent: Agent) -> None:
     """Mark this device as retired until it writes again."""
-    from waggle.space import Draft
-
     space.append(Draft(body=DeviceFinish()), agent)
 
 

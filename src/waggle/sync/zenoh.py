@@ -12,6 +12,7 @@ import shlex
 import sys
 import threading
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from importlib.util import find_spec
 from ipaddress import ip_address
 from typing import Any, Literal, Protocol
@@ -432,10 +433,8 @@ class ZenohSession:
         with self._lock:
             declared, self._declared = self._declared, []
         for entity in reversed(declared):
-            try:
+            with suppress(zenoh.ZError):  # closing the session has undeclared everything
                 entity.undeclare()
-            except zenoh.ZError:
-                continue  # the session was already closed, which undeclares everything
 
     def close(self) -> None:
         """Undeclare, then close, since the reverse order can hang.
@@ -443,10 +442,8 @@ class ZenohSession:
         This takes seconds if a peer is suspended.
         """
         self.undeclare_all()
-        try:
+        with suppress(zenoh.ZError):  # Zenoh timed out on a link, but the session is closed anyway
             self._zenoh.close()  # type: ignore[no-untyped-call]
-        except zenoh.ZError:
-            return  # Zenoh timed out on a link, but the session is closed anyway
 
     def _track_declaration(self, entity: Any) -> None:  # noqa: ANN401 (what Zenoh declares has no common type)
         with self._lock:

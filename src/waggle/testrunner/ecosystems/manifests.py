@@ -134,3 +134,8 @@ def encode_merged(
         if merged == table:
             return text
     return encode(merged)
+
+
+def normalize_package_name(name: str) -> str:
+    """Return a Python package's name in the normalized form that registries compare."""
+    return re.sub(r"[-_.]+", "-", name).lower()

@@ -18,7 +18,7 @@ from xml.etree import ElementTree as ET
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
+from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
 from waggle.testrunner.ecosystems.project_files import get_nested
 from waggle.utils.parsing import (
     parse_json,
@@ -97,19 +97,15 @@ def _hash_as_single_entry(text: str) -> _Entries:
 _REQUIREMENT = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:$|[\[(<>=!~;@\\])")
 
 
-def _normalize_package_name(name: str) -> str:
-    return re.sub(r"[-_.]+", "-", name).lower()
-
-
 def _parse_requirement_lines(lines: Iterable[object]) -> _Entries:
     for line in lines:
         text = re.split(r"(?:^|\s)#", str(line), maxsplit=1)[0].strip()
         if match := _REQUIREMENT.match(text):
-            yield _normalize_package_name(match[1]), "".join(text[match.end(1) :].split())
+            yield normalize_package_name(match[1]), "".join(text[match.end(1) :].split())
         elif egg := re.search(r"#egg=([\w.-]+)", text):
-            yield _normalize_package_name(egg[1]), text
+            yield normalize_package_name(egg[1]), text
         elif wheel := re.match(r"(\w+)-\d.*\.whl$", posixpath.basename(text)):
-            yield _normalize_package_name(wheel[1]), text
+            yield normalize_package_name(wheel[1]), text
         elif text:
             yield _SETTING, text
 
@@ -133,7 +129,7 @@ def _parse_pyproject(text: str) -> _Entries:
         for kind in ("dependencies", "dev-dependencies"):
             for name, spec in _get_table(group, kind).items():
                 if name != "python":
-                    yield _normalize_package_name(name), spec
+                    yield normalize_package_name(name), spec
     yield from _list_resolver_settings(
         uv, "sources", "index", "override-dependencies", "constraint-dependencies"
     )
@@ -170,14 +166,14 @@ def _parse_setup_py(text: str) -> _Entries:
 def _parse_pipfile(text: str) -> _Entries:
     data = parse_toml(text)
     packages = _get_table(data, "packages") | _get_table(data, "dev-packages")
-    return [(_normalize_package_name(name), spec) for name, spec in packages.items()]
+    return [(normalize_package_name(name), spec) for name, spec in packages.items()]
 
 
 def _parse_python_lock(text: str) -> _Entries:
     for package in parse_toml(text).get("package", ()):
         source = _get_table(package, "source")
         if not source.keys() & {"editable", "virtual"}:  # the project itself
-            yield _normalize_package_name(package["name"]), (package.get("version"), source)
+            yield normalize_package_name(package["name"]), (package.get("version"), source)
 
 
 # --- JavaScript --------------------------------------------------------------------------------

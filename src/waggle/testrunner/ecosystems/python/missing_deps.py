@@ -8,11 +8,11 @@ import shlex
 from collections.abc import Sequence
 
 from waggle.testrunner.ecosystems.base import Blocker, FinishedRun, format_setup_hint
+from waggle.testrunner.ecosystems.manifests import normalize_package_name
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.python.packages import (
     build_setup_and_test_commands,
     find_declared_package,
-    normalize_package_name,
 )
 
 _TEST_TOOLS = frozenset(

@@ -8,7 +8,7 @@ import re
 import shlex
 from collections.abc import Iterator
 
-from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
+from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
 from waggle.testrunner.ecosystems.project_files import Project, get_nested
 from waggle.utils.parsing import parse_python_source
 
@@ -42,11 +42,6 @@ _EXTENSIONS = re.compile(
 )
 """Matches build settings that show that a project has compiled extensions."""
 _VENV_PYTHON = ".venv/bin/python"
-
-
-def normalize_package_name(name: str) -> str:
-    """Return a package name in the normalized form that registries compare."""
-    return re.sub(r"[-_.]+", "-", name).lower()
 
 
 def find_declared_package(project: Project, module: str) -> str | None:
