@@ -25,8 +25,11 @@ class ServerEnd(Struct, frozen=True, kw_only=True):
     """The number of tool calls and resource reads handled."""
 
 
-# Nothing is shown, because stdout is reserved for the protocol.
-@operation("mcp", example="waggle mcp --as ann --model m1", show=lambda _result: ())
+def _format_nothing(_result: ServerEnd) -> Iterator[str]:
+    yield from ()  # stdout is reserved for the protocol
+
+
+@operation("mcp", example="waggle mcp --as ann --model m1", show=_format_nothing)
 def mcp(
     context: Context,
     *,

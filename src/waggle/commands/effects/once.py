@@ -173,6 +173,10 @@ def _parse_duration(text: str | None) -> float:
 # --- lock ---------------------------------------------------------------------------------------
 
 
+def _get_exit_status(result: Locked) -> int:
+    return result.exit
+
+
 class Locked(Model, frozen=True, kw_only=True):
     """The outcome of a command that ran under a lock."""
 
@@ -187,7 +191,7 @@ class Locked(Model, frozen=True, kw_only=True):
     show=lambda _result: (),
     consistency="strong",
     output_style="as it is",
-    status=lambda result: result.exit,
+    status=_get_exit_status,
     race_refusal=(
         "use the form `waggle lock NAME --wait 60 -- COMMAND`; the lock is taken in the race's "
         "space"
