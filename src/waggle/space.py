@@ -150,6 +150,12 @@ class LocalSpace:
         from waggle.git.remote import find_remotes
 
         settings = self.config
+        if settings.local_only:
+            raise WaggleError(
+                "environment",
+                "no remote was contacted, because `local_only` keeps the log on this machine",
+                "To share it, remove that setting from .git/waggle/config.toml.",
+            )
         return find_remotes(
             self.objects.git, requested, settings.prefix, cwd, defaults=settings.remotes
         )

@@ -13,7 +13,7 @@ from waggle.utils.model import Model
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
-    "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
+    "notice", "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
     "report_ignored", "reviewing", "serving", "set_up", "started", "stopped", "synced", "target",
     "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit", "waiting",
     "warning",

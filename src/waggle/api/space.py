@@ -141,6 +141,11 @@ class Space(Entries, MethodGroup):
     @contextmanager
     def stored(self) -> Iterator[space.LocalSpace]:
         """Yield the local space for this thread's exclusive use. Errors use Python syntax."""
+        with self._borrow_local_space() as local_space, rewrite_errors_in_python_syntax():
+            yield local_space
+
+    @contextmanager
+    def _borrow_local_space(self) -> Iterator[space.LocalSpace]:
         self._require_open()
         with _FORK_GUARD.block_forks_during_call():
             idle = self._idle_handles  # a child that is forked during the call gets a new list
@@ -150,8 +155,7 @@ class Space(Entries, MethodGroup):
                 store_dir = self._repository.store_dir
                 handle = SpaceHandle(partial(self._open_local_space, self.name), lambda: store_dir)
             try:
-                with rewrite_errors_in_python_syntax():
-                    yield handle.get_space()
+                yield handle.get_space()
             finally:
                 idle.append(handle)
                 self._close_idle_handles(0 if self._closed else IDLE_HANDLES_MAX)

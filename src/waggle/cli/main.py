@@ -259,6 +259,10 @@ def _create_event_listener(
         return line_printers[operation.progress_style], lambda: None
     if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
         return _print_progress, lambda: None
+    if operation.progress_style == "progress" and not as_json:
+        return (
+            lambda event: _print_progress(event) if event.event == "notice" else None
+        ), lambda: None
     if operation.progress_style in {"nothing", "progress"}:
         return (lambda _event: None), (lambda: None)
     if as_json:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from waggle.forge.pull_model import Offer
+from waggle.forge.pull_model import Offer, OutdatedOffer
 from waggle.forge.untrusted_text import format_quote
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
@@ -35,6 +35,10 @@ EVIDENCE_CHARS_MAX = 40_000
 """The evidence is cut off here, because GitHub refuses a text of more than 65,536 characters."""
 _OTHER_CANDIDATES_MAX = 10
 _MESSAGE_CHARS_MAX = 4000
+_OUTDATED = (
+    "**Out of date: do not merge this yet.** The task's text was edited after this change was "
+    "made. waggle updates this pull request once an agent has revised it for the new text."
+)
 _END_MARKER = "<!-- waggle:end -->"
 _BLOCK = re.compile(
     rf"<!-- waggle:offer (?P<digest>\w+)(?P<candidates>[ 0-9a-f]*) -->.*?(?:{_END_MARKER}|\Z)",
@@ -83,7 +87,8 @@ def build_text(
 ) -> str:
     """Return waggle's part of the text: the issues that it closes, and the evidence."""
     issues = [issue_by_task[item.task] for item in offer.changes if item.task in issue_by_task]
-    paragraphs = ["\n".join(f"Closes #{number}" for number in issues)] if issues else []
+    paragraphs = [_OUTDATED] if isinstance(offer, OutdatedOffer) else []
+    paragraphs += ["\n".join(f"Closes #{number}" for number in issues)] if issues else []
     paragraphs += [f"Reverts candidate {shorten_id(item)}." for item in offer.reverted]
     remaining = EVIDENCE_CHARS_MAX
     offered = [change.candidate for change in offer.changes]

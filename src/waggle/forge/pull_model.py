@@ -36,6 +36,15 @@ class Offer(Struct, frozen=True, kw_only=True):
     is_draft: bool = False
 
 
+class OutdatedOffer(Offer, frozen=True, kw_only=True):
+    """What a branch still contains while an edit of its task is being worked on.
+
+    A field of `Offer` would change the digest in the text of every open pull request.
+    """
+
+    is_outdated: bool = True
+
+
 class BranchHead(Struct, frozen=True, kw_only=True):
     """The commit at the tip of a branch, and what it contains."""
 

@@ -17,6 +17,10 @@ from waggle.workqueue.integration.model import QueuedCandidate
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.ci_files import filter_ci_paths
 
+OUTDATED_STATUS = CommitStatus(
+    name=STATUS_NAME, state="pending", description="made for an earlier text of its task"
+)
+
 
 def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:
     """Return `lane` with what the queue offers for the task of `link`."""
@@ -133,6 +137,8 @@ def build_status(
 
     `pull_by_candidate` has the candidates of the other open pull requests.
     """
+    if any(item.is_outdated for item in map(snapshot.queue.candidates.get, candidates) if item):
+        return OUTDATED_STATUS
     on_branch = set(snapshot.review_branch.candidates)
     for candidate in candidates:
         if candidate not in on_branch:

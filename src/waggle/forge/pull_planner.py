@@ -23,7 +23,16 @@ from waggle.forge.pull_actions import (
     UpdateDescription,
 )
 from waggle.forge.pull_description import is_text_outdated
-from waggle.forge.pull_model import STATUS_NAME, Lane, Notice, ObservedPull, Offer, PullsState
+from waggle.forge.pull_model import (
+    STATUS_NAME,
+    Lane,
+    Notice,
+    ObservedPull,
+    Offer,
+    OutdatedOffer,
+    PullsState,
+)
+from waggle.forge.pull_offers import OUTDATED_STATUS
 from waggle.state.forge import CI_LABELS, format_review_label
 from waggle.state.forge_entries import ForgePull
 from waggle.utils.text import format_count
@@ -241,6 +250,9 @@ def _plan_updates(
     yield from responses
     if offer is not None and is_replaced:
         yield _plan_push(lane, offer, subject, pull.number)
+    elif offer is None and lane.status == OUTDATED_STATUS:
+        head = observed.head
+        offer = OutdatedOffer(changes=head.changes, reverted=head.reverted, is_draft=pull.is_draft)
     if offer is not None and is_text_outdated(pull.body, offer):
         yield UpdateDescription(
             subject=subject, number=pull.number, offer=offer, replaces_title=lane.issue is None
@@ -265,8 +277,8 @@ def _choose_offer(lane: Lane, observed: ObservedPull) -> Offer | None:
 def _find_status_change(lane: Lane, observed: ObservedPull) -> CommitStatus | None:
     shown = next((check for check in observed.checks if check.name == STATUS_NAME), None)
     status = lane.status
-    if status is None and shown is not None and shown.state == "failure":
-        status = _UNTESTED  # a past test run remains a fact, but a past conflict would mislead
+    if status is None and shown is not None and shown.state != "success":
+        status = _UNTESTED  # a past test run remains a fact, but a past obstacle would mislead
     if status is None or not observed.can_set_status:
         return None
     return None if shown is not None and shown.description == status.description else status

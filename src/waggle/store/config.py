@@ -40,6 +40,8 @@ class Config(Struct, frozen=True, kw_only=True):
     """The maximum size of a file in a candidate."""
     remotes: tuple[str, ...] = ()
     """The names or URLs of the git remotes that `waggle sync` uses. The default is `origin`."""
+    local_only: bool = False
+    """Whether the log and checkpoints stay on this machine, whatever remotes there are."""
     spaces: tuple[str, ...] = ()
     """The spaces that `waggle sync` and `waggle up` sync. The default is all local spaces."""
     prefix: str = LOG_REF_PREFIX
@@ -213,6 +215,9 @@ content_bytes_max = {config.content_bytes_max}
 
 # The names or URLs of the git remotes that `waggle sync` uses. Default: origin.
 remotes = {_format_toml_value(config.remotes)}
+
+# Uncomment this to keep the log and checkpoints on this machine, although there is a remote.
+# local_only = true
 
 # The spaces that `waggle sync` and `waggle up` sync. Default: all spaces in this store.
 spaces = {_format_toml_value(config.spaces)}

@@ -55,6 +55,7 @@ from waggle.sync.sync_round import (
     SyncRound,
 )
 from waggle.utils.model import Model
+from waggle.utils.text import format_count, format_size, sanitize_line
 
 CONCURRENT_REMOTES_MAX = 8
 """The number of remotes that are contacted concurrently."""
@@ -135,6 +136,22 @@ class FirstPush(Model, frozen=True, kw_only=True):
 
 
 First = FirstPush  # the released name
+
+
+def describe_first_push(push: FirstPush) -> tuple[str, ...]:
+    """Return the lines that announce `push`, what it makes visible, and how to prevent that."""
+    size = f"{format_count(push.entries, 'entry')}, {format_size(push.bytes)}"
+    return (
+        f"sending this device's log to {sanitize_line(push.remote, 80)} for the first time: {size}",
+        "its readers will see your prompts, candidates (also of earlier races) and checkpoints",
+        "to keep everything local, set `local_only = true` in .git/waggle/config.toml",
+    )
+
+
+def announce_first_push(emit: Callable[[str], object], push: FirstPush) -> None:
+    """Pass each line that announces `push` to `emit`."""
+    for line in describe_first_push(push):
+        emit(line)
 
 
 class Report(Model, frozen=True, kw_only=True):

@@ -26,7 +26,13 @@ from waggle.store.config import (
     format_unknown_settings,
 )
 from waggle.store.wakeup import WakeupListener, hold_daemon_lock
-from waggle.sync.git_sync import Exchanged, GitSync, Report, publish_withheld_commits
+from waggle.sync.git_sync import (
+    Exchanged,
+    GitSync,
+    Report,
+    announce_first_push,
+    publish_withheld_commits,
+)
 from waggle.sync.gossip import Gossip
 from waggle.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
 from waggle.sync.lfs_upload import upload_candidate_content
@@ -135,6 +141,9 @@ class GitSyncScheduler:
         def should_relay(remote: Remote, replica: str) -> bool:
             return choose_relay_daemon(remote, replica, daemons) == local_space.replica
 
+        def warn(text: str) -> None:
+            self._report(DaemonEvent(kind="warning", text=text, space=name))
+
         def run_sync(space: LocalSpace) -> tuple[Report, list[bytes]]:
             remotes = [] if remote is None else [remote]
             publish_withheld_commits(space, remotes)
@@ -146,6 +155,7 @@ class GitSyncScheduler:
                 hidden=space.get_distrusted_replicas(),
                 should_relay=should_relay,
                 heartbeat_interval_ms=DAEMON_INTERVAL_MS,
+                on_first_push=partial(announce_first_push, warn),
             )
             sync_report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
             with closing(Gossip(space)) as gossip:
@@ -401,7 +411,9 @@ def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettin
     By default, this user's clones on this machine discover each other through a private directory.
     """
     try:
-        settings = convert_settings_to_struct(config.live, LiveSettings)
+        settings = convert_settings_to_struct(
+            {} if config.local_only else config.live, LiveSettings
+        )
     except ValueError as error:
         message = f"config.toml, [live]: {error}"
         raise WaggleError("invalid", message, "Correct that setting.") from error

@@ -176,13 +176,8 @@ class ActionRunner:
         supplied: list[str] = []
 
         def supply_passphrase(_question: str) -> str:
-            if not operator_key.has_passphrase(context.environ):
-                raise WaggleError(
-                    "not_allowed",
-                    "your operator key has no passphrase, so any program you run could make "
-                    "decisions as you",
-                    "Start `waggle web` in a terminal to set one. Nothing was written.",
-                )
+            if not needs_passphrase(context.environ):
+                return ""  # declines the offer to set one, which is made only on a terminal
             if not passphrase:
                 raise WaggleError(
                     "not_allowed",
@@ -211,6 +206,14 @@ _RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
 """Form fields that are not command arguments."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
+
+
+def needs_passphrase(environ: Mapping[str, str]) -> bool:
+    """Return whether a decision needs a passphrase. Its command reports a missing or broken key."""
+    try:
+        return operator_key.has_passphrase(environ)
+    except WaggleError:
+        return False
 
 
 def explain_options(next_step: str, command: str) -> str:

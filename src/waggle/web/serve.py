@@ -74,7 +74,7 @@ def web(
 
 def _prompt_to_set_key_passphrase(context: Context) -> None:
     """Prompt on the terminal for a passphrase if the operator key does not have one."""
-    with contextlib.suppress(WaggleError):  # without one, the UI works but cannot sign
+    with contextlib.suppress(WaggleError):  # the UI works without one
         if context.interactive and not operator_key.has_passphrase(context.environ):
             operator_key.load_private_key(context.environ)
 

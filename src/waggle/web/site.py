@@ -30,7 +30,7 @@ from waggle.log.entry import format_writer
 from waggle.ranking import finding_text
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.utils.text import escape_invisible, format_test_name, shorten_id
-from waggle.web.forms import ActionRunner, FormAction
+from waggle.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -107,6 +107,7 @@ class Site:
             pull_request_labels=list_state_labels,
             describe_denied_hosts=describe_denied_hosts,
             browser_warning=BROWSER_WARNING,
+            needs_passphrase=lambda: needs_passphrase(context.environ),
             format_agreement=finding_text.format_agreement,
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
@@ -141,7 +142,7 @@ class Site:
             space=self.space.name,
             key=key,
         )
-        with self.space.stored() as local_space:
+        with self.space._borrow_local_space() as local_space:  # noqa: SLF001 - keeps the CLI's hints
             context.use_already_open_space(local_space)
             yield context
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -67,6 +69,19 @@ def test_cross_origin_forms_are_rejected_and_a_resubmitted_form_runs_once(
     assert [item["title"] for item in web_project.json("task", "list")["tasks"]] == [
         "from elsewhere"
     ]
+
+
+def test_decisions_work_with_a_key_that_has_no_passphrase(web_project: WebProject) -> None:
+    key = Path(web_project.env["WAGGLE_OPERATOR_KEY"])
+    subprocess.run(["ssh-keygen", "-q", "-p", "-P", PASSPHRASE, "-N", "", "-f", key], check=True)
+    unprotected = key.read_bytes()
+    web_project.start_web_ui()
+    assert 'name="passphrase"' not in web_project.get().text
+    assert "paused" in web_project.submit_form("pause", passphrase="typed anyway").lower()  # noqa: S106
+    assert key.read_bytes() == unprotected
+    error = web_project.submit_form("task remove", task="abcdef12")
+    assert "`waggle " in error
+    assert "space." not in error
 
 
 def test_decisions_require_the_passphrase(web_project: WebProject) -> None:

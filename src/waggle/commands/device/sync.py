@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
@@ -20,7 +21,15 @@ from waggle.git.transport import Transport
 from waggle.ranking.candidates import has_worker_candidates
 from waggle.space import LocalSpace
 from waggle.store.unpushed import WithheldCandidates, summarize_withheld
-from waggle.sync.git_sync import Exchanged, FirstPush, GitSync, Report, publish_withheld_commits
+from waggle.sync.git_sync import (
+    Exchanged,
+    FirstPush,
+    GitSync,
+    Report,
+    announce_first_push,
+    describe_first_push,
+    publish_withheld_commits,
+)
 from waggle.sync.lfs_upload import LargeContent, upload_candidate_content
 from waggle.sync.send_check import get_hidden_replicas
 from waggle.utils.model import Model
@@ -225,7 +234,7 @@ def _sync_space(
 
     def report_first_push(first_push: FirstPush) -> None:
         first_pushes.append(first_push)
-        context.emit("remote", f"{space.name}: {_format_first_push(first_push)}")
+        announce_first_push(partial(context.emit, "remote"), first_push)
 
     hidden = get_hidden_replicas(space, send_only=send)
     exchange = GitSync(space, transport, hidden=hidden, on_first_push=report_first_push)
@@ -277,14 +286,6 @@ def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
     )
 
 
-def _format_first_push(first_push: FirstPush) -> str:
-    size = f"{format_count(first_push.entries, 'entry')}, {format_size(first_push.bytes)}"
-    return (
-        f"sending this device's log to {sanitize_line(first_push.remote, 80)} for the first time: "
-        f"{size}"
-    )
-
-
 def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
     report = result.report
     if report.was is not None:
@@ -296,7 +297,7 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
     yield (
         f"committed {format_count(report.sealed, 'new entry')}; {report.head} in this device's log"
     )
-    yield from map(_format_first_push, result.begun)
+    yield from (line for push in result.begun for line in describe_first_push(push))
     for exchanged in report.remotes:
         yield from _format_remote_sync_report(exchanged, report)
     for replica, count in result.held_back.items():

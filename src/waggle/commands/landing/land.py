@@ -31,7 +31,12 @@ from waggle.testrunner.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.model import BranchPrefix
-from waggle.workqueue.integration.target import Target, WorkSettings, describe_rename
+from waggle.workqueue.integration.target import (
+    Target,
+    WorkSettings,
+    build_update_command,
+    describe_rename,
+)
 from waggle.workqueue.landing import landing_plan, saved_settings
 from waggle.workqueue.landing.landing import land_commits, rewrite_with_hooks_and_signing
 from waggle.workqueue.landing.pull_request_branch import (
@@ -109,6 +114,10 @@ class Landed(Model, frozen=True, kw_only=True):
     """The commands with which `commit` was tested."""
     untrusted: dict[str, int] = msgspec.field(default_factory=dict)
     """The number of passing candidates that are ignored, by the untrusted device that made them."""
+    remote: str | None = None
+    """The remote that has the branch, if there is one."""
+    update_command: str = ""
+    """The command that brings the local branch up to date after a push to the target."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -119,20 +128,22 @@ def _format_landed(result: Landed) -> Iterator[str]:
         )
     if result.signed:
         changes += ", signed"
+    pushed = f"pushed to {result.remote}/{result.branch}"
     if result.text:
-        action = "pushed" if result.pushed else "created locally"
-        if result.before is not None:
-            action = "is up to date" if result.before == result.commit else "updated"
+        local = "created locally" if result.before is None else "updated locally"
+        moved = pushed if result.pushed else local
+        action = "is up to date" if result.before == result.commit else moved
         yield f"Branch {result.branch} {action} at {result.commit[:12]}: {changes}."
     elif result.before == result.commit:
         yield f"Nothing to land: {result.branch} is up to date, so nothing was pushed."
     else:
         before = (result.before or "")[:12]
-        yield f"{result.branch} moved from {before} to {result.commit[:12]}: {changes}."
+        subject = f"Landed and {pushed}, which" if result.pushed else result.branch
+        yield f"{subject} moved from {before} to {result.commit[:12]}: {changes}."
         yield summarize_tests(result.already_failing, tested=result.tested)
         yield from (f"  tested with: {sanitize_line(line)}" for line in result.test_commands)
-        if result.pushed:
-            yield "Run `git pull` to update your checkout."
+        if result.update_command:
+            yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
     yield from format_untrusted_candidates(result.untrusted)
     if result.awaiting_review:
         waiting = format_count(result.awaiting_review, "candidate")
@@ -164,9 +175,10 @@ def land(
 ) -> Landed:
     """Update your branch to the tested waggle/next.
 
-    The branch moves to exactly what was tested, or not at all. The commits go through your commit
-    hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one
-    candidate or all of them are pushed to a new branch, and the text for a pull request is printed.
+    The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to
+    it and leaves your local branch as it is. The commits go through your commit hooks, and are
+    signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of
+    them are pushed to a new branch, and the text for a pull request is printed.
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)
@@ -203,6 +215,7 @@ def land(
     return replace(
         _build_branch_report(context, snapshot),
         commit=commit,
+        update_command=build_update_command(context.repository, snapshot.target, commit),
         in_pull_requests=left_out,
         untrusted=untrusted,
     )
@@ -235,6 +248,7 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         results=[],
         text="",
         pushed=snapshot.target.remote is not None,
+        remote=snapshot.target.remote,
         already_failing=snapshot.already_failing,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
     )

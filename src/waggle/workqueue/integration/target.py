@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
@@ -138,9 +139,9 @@ def _read_remote_default(git: Git, remote: str) -> str:
     return head.removeprefix(prefix)
 
 
-def _read_current_branch(repository: Repository) -> str:
+def _read_current_branch(repository: Repository, default: str = "main") -> str:
     arguments = ("symbolic-ref", "--quiet", "--short", "HEAD")
-    return Git(repository.git_dir).run_text(*arguments, ok_statuses=(0, 1, 128)) or "main"
+    return Git(repository.git_dir).run_text(*arguments, ok_statuses=(0, 1, 128)) or default
 
 
 def _follow_renamed_branch(
@@ -294,6 +295,19 @@ def move_target(
     if failure := push_refs(repository, target.remote, {ref: tip}, environ, lease):
         raise _make_push_error(repository, target.remote, target, tip, failure)
     open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)
+
+
+def build_update_command(repository: Repository, target: Target, tip: str) -> str:
+    """Return the command that gets the `tip` pushed to `target`; "" if no local branch needs it."""
+    git = open_common_git(repository)
+    local = find_commit(git, f"refs/heads/{target.name}")
+    if target.remote is None or not local:
+        return ""
+    has_diverged = git.run_text("rev-list", "--max-count=1", local, f"^{tip}")
+    options = ("--rebase", "--autostash") if has_diverged else ("--no-rebase", "--ff-only")
+    pull = shlex.join(["git", "pull", *options, target.remote, target.name])
+    is_current = _read_current_branch(repository, default="") == target.name
+    return pull if is_current else f"git switch {shlex.quote(target.name)} && {pull}"
 
 
 def push_refs(

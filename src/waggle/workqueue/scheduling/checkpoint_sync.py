@@ -120,6 +120,8 @@ def push_checkpoints(
 
     Checkpoints that are large or appear to contain a secret are not pushed.
     """
+    if space.config.local_only:
+        return None
     shareable = [checkpoint for checkpoint in checkpoints if _is_shareable(space, checkpoint)]
     withheld = None
     if count := len(checkpoints) - len(shareable):

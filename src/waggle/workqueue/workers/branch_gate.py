@@ -354,7 +354,9 @@ class BranchTester:
             return
         self.landed += snapshot.branch.candidates
         candidates = format_count(len(snapshot.branch.candidates), "candidate")
-        self._notify("landed", f"{candidates} on {snapshot.target.name}")
+        remote, name = snapshot.target.remote, snapshot.target.name
+        where = f"pushed to {remote}/{name}" if remote else f"on {name}"
+        self._notify("landed", f"{candidates} {where}")
         self._wakeup.set()
 
     def _try_record_hook_rejection(self, snapshot: Snapshot, error: HookRejectedError) -> bool:

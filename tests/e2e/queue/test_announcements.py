@@ -1,0 +1,38 @@
+"""What other people can see is announced, and `local_only` keeps the log on this machine."""
+
+from __future__ import annotations
+
+import subprocess
+
+from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
+
+from waggle.workqueue.scheduling.checkpoint_sync import push_checkpoints
+
+__all__ = ["queue_project"]
+
+
+def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProject) -> None:
+    project = queue_project
+    project.clone()
+    project.task("open('a', 'w').write('x')")
+    config = project.repo_root / ".git/waggle/config.toml"
+    shared = config.read_text()
+    config.write_text(shared.replace("# local_only", "local_only"))
+    project.work(*TEST)
+    assert "local_only" in project.expect_error("sync", "origin")[1]["message"]
+    with project.space() as space:
+        assert push_checkpoints(space, "origin", [project.git("rev-parse", "main")], {}) is None
+    assert "waggle" not in project.git("ls-remote", "origin")
+
+    config.write_text(shared)
+    project.write({"mine": "x"})
+    project.git("add", "mine")
+    project.git("commit", "-qm", "Diverge")
+    project.git("switch", "-qc", "topic")
+    landed = project.waggle("land", "main")
+    assert "your prompts" in landed.err
+    assert "local_only = true" in landed.err
+    assert "pushed to origin/main" in landed.out
+    advice = landed.out.partition("To update it, run `")[2].partition("`")[0]
+    subprocess.run(["sh", "-c", advice], cwd=project.repo_root, check=True)
+    assert {"a", "mine"} <= project.files("main")
