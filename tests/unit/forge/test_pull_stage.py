@@ -25,6 +25,7 @@ from tests.support.forge.pull_scenarios import (
     start_revision,
 )
 
+from waggle.agents.runs.task_text import hash_task_text
 from waggle.commands.forge_links import list_active_linked_tasks, list_state_labels
 from waggle.errors import WaggleError
 from waggle.forge.hook_output import HOOK_OUTPUT_CHARS_MAX
@@ -411,3 +412,31 @@ def test_batch_is_one_pull_request_for_the_tested_branch(world: World, forge: Me
     assert run_git(device, "ls-tree", "--name-only", "origin/main").split() == [
         "README.md", "a.py", "c.py",
     ]  # fmt: skip
+
+
+def test_pull_request_of_an_edited_issue_is_pending_until_it_is_revised(
+    device: Device, forge: MemoryForge
+) -> None:
+    def publish(text: str) -> None:
+        text_hash = hash_task_text(device.space, device.get_task(issue))
+        device.publish(issue, {"greeting.txt": text}, text_hash=text_hash)
+        settle(device)
+
+    def read_state() -> tuple[list[str], bool]:
+        pull = get_only_pull(forge)
+        return [
+            item.state for item in forge.open_driver().list_checks(pull)
+        ], "Out of date" in pull.body
+
+    issue = forge.create_issue("Add a greeting")
+    settle(device)
+    publish("hi\n")
+    for body, state in [("Say hello", (["pending"], True)), ("", (["success"], False))]:
+        forge.edit_issue(issue, body=body)
+        settle(device)
+        assert read_state() == state
+    forge.edit_issue(issue, body="Say hello")
+    settle(device)
+    publish("hello\n")
+    assert read_state() == ([], False)
+    assert read_branch_file(device, get_only_pull(forge).branch, "greeting.txt") == "hello"
