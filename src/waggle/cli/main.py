@@ -254,15 +254,13 @@ def _create_event_listener(
 
         table = QueueTable(_print_daemon_or_queue_event)
         return table.handle_event, table.finish
-    line_printers = {"events": _print_daemon_or_queue_event, "text": _print_text}
+    line_printers = {
+        "events": _print_daemon_or_queue_event,
+        "text": _print_text,
+        "progress": _print_progress,
+    }
     if operation.progress_style in line_printers and not as_json:
         return line_printers[operation.progress_style], lambda: None
-    if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
-        return _print_progress, lambda: None
-    if operation.progress_style == "progress" and not as_json:
-        return (
-            lambda event: _print_progress(event) if event.event == "notice" else None
-        ), lambda: None
     if operation.progress_style in {"nothing", "progress"}:
         return (lambda _event: None), (lambda: None)
     if as_json:
@@ -325,7 +323,8 @@ def _print_text(event: Event) -> None:
 
 def _print_progress(event: Event) -> None:
     """Print a progress message to stderr, leaving stdout for output that programs read."""
-    sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
+    if event.event == "notice" or sys.stderr.isatty():
+        sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
 
 
 def report_error(error: WaggleError, *, as_json: bool) -> int:
