@@ -12,6 +12,7 @@ so that a race can be killed, and then fixes the bug.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import threading
@@ -101,6 +102,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
         """Suppress request logging."""
+
+    def handle(self) -> None:
+        """Serve the client until it disconnects, as it does when it is interrupted."""
+        with contextlib.suppress(ConnectionError):
+            super().handle()
 
     def do_GET(self) -> None:
         """List the only model."""
