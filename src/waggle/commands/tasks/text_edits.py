@@ -17,7 +17,7 @@ from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit
 from waggle.state.tasks import Task
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling import leaderboard, status_cache
 
 
 def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:
@@ -57,9 +57,9 @@ def explain_text_changes(context: Context, tasks: Iterable[Task]) -> list[str]:
             for run in list_runs(db, task.id, get_writer_replica(claim.by))
         ):
             effects.append(f"task {name} is running; its work continues with the new text")
-        elif is_open and task_text.find_outdated_candidates(space, task):
-            effects.append(
-                f"the work on task {name} is out of date and cannot land; `waggle work` revises "
-                f"it, and `waggle task edit {name} --keep` accepts it as it is"
-            )
+        elif not is_open:
+            effects.append(f"task {name} is done, so the new text has no effect")
+        elif outdated := [*task_text.find_outdated_candidates(space, task)]:
+            hint = leaderboard.format_revision_hint(space, task.id, outdated[-1])
+            effects.append(f"the work on task {name} is out of date and cannot land; {hint}")
     return effects

@@ -89,9 +89,18 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
         raise WaggleError(
             "invalid",
             f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
-            f"`waggle work` has an agent revise it. If it fits the edited text, run `waggle "
-            f"task edit {shorten_id(task)} --keep` and try again.",
+            f"{format_revision_hint(space, task, candidate)}.",
         )
+
+
+def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
+    """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
+    is_queued = candidates.get_origin(space.refresh_view(), candidate).worked
+    command = "work" if is_queued else f"remark {shorten_id(candidate)} TEXT"
+    return (
+        f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "
+        "--keep` accepts it for the edited text"
+    )
 
 
 def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
