@@ -13,7 +13,13 @@ from rich.text import Text
 from waggle.agents.events import PHASE_BY_EVENT, Event, format_run_status
 from waggle.agents.races.running import PHASE_LABELS, format_usage
 from waggle.system import print_line
-from waggle.utils.text import format_duration, replace_control_chars, sanitize_line, shorten_id
+from waggle.utils.text import (
+    format_duration,
+    replace_control_chars,
+    sanitize_line,
+    shorten_id,
+    wrap_line,
+)
 
 _STYLES = {
     "running": "cyan",
@@ -177,7 +183,7 @@ class QueueTable(LiveTable):
 
     def handle_event(self, event: Event) -> None:
         """Print `event`, and add, update or remove the row of its run."""
-        self._print_event(event, lambda line: self.console.print(Text(line), soft_wrap=True))
+        self._print_event(event, self._print_wrapped)
         key = event.task, event.slot or 0
         if event.event == "ended":
             self.rows.pop(key, None)
@@ -190,6 +196,9 @@ class QueueTable(LiveTable):
             row.started_s = row.started_s or time.monotonic()
         elif event.event == "doing" and key in self.rows:
             self.rows[key].apply_event(event, time.monotonic())
+
+    def _print_wrapped(self, line: str) -> None:
+        self.console.print(Text("\n".join(wrap_line(line, self.console.width))), soft_wrap=True)
 
 
 def _format_event_lines(event: Event) -> Iterator[str]:

@@ -311,8 +311,8 @@ def _get_run_outcome_label(event: Event) -> str:
     """Return a one-word label for how an agent's run ended."""
     if event.question:
         return "question"
-    if event.status == "paused":
-        return "paused"
+    if event.status in {"paused", "stopped"}:
+        return event.status
     is_good = event.verdict != "failed" if event.verdict else not event.message
     return "done" if event.status == "done" and is_good else "failed"
 

@@ -76,6 +76,8 @@ class Transcript(Model, frozen=True, kw_only=True):
     """The task's other agents on this device, if no agent was named."""
     was_followed: bool = False
     """Whether the passages were sent as `output` events instead."""
+    is_running: bool = False
+    """Whether an unfinished run is in progress, as opposed to killed or waiting for its turn."""
 
 
 def _format_transcript(result: Transcript) -> Iterator[str]:
@@ -117,7 +119,7 @@ def _format_passage(passage: Passage, margin: str) -> Iterator[str]:
 
 def format_run_stats(result: Transcript) -> Iterator[str]:
     """Yield a run's status, duration, token count, cost and model as text."""
-    yield result.status
+    yield "running" if result.is_running else result.status
     if result.duration_ms is not None:
         yield format_duration(result.duration_ms / 1000)
     if result.tokens is not None:
@@ -198,6 +200,7 @@ def transcript(
         skipped_bytes=part.skipped,
         other_agents=other_agents,
         was_followed=follow,
+        is_running=run.slot in _list_running_slots(context, run.task),
     )
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import format_count
+from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (
@@ -53,7 +53,7 @@ ENTANGLED_SHARE = 1 / 3
 """Tasks are not independent if this share of them needed a rebase."""
 DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
-_STOPPED_REASON = "`waggle remark` or `waggle task edit` continues it"
+_STOPPED_REASON = "`waggle remark {} TEXT` continues it"
 
 TEXT_CHANGED_REASON = "it was edited or got a message, so its candidate needs a revision"
 
@@ -115,7 +115,7 @@ def compute_task_states(
     states |= _compute_review_task_states(queue_state, accepted, branch)
     states |= _compute_revision_states(queue_state, branch, states, attempts, now_ms)
     states |= {
-        task: replace(item, state="stopped", reason=_STOPPED_REASON)
+        task: replace(item, state="stopped", reason=_STOPPED_REASON.format(shorten_id(task)))
         for task, item in states.items()
         if item.state == "ready" and queue_state.tasks[task].is_stopped
     }

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import time
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Protocol
@@ -283,7 +282,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
         def listen(event: Event) -> None:
             verdict = delivery.verdict
-            if event.event == "started" and description:
+            if event.event == "started" and description and not event.message:
                 event = replace(event, message=description)
             elif event.event == "ended" and verdict is not None:
                 message = event.message or format_verdict(verdict)
@@ -426,8 +425,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
 def _has_just_exited(attempt: AttemptRunner) -> bool:
     """Return whether the signal that stops the worker may be what ended the agent of `attempt`."""
-    path = attempt.outcome_path
-    return os.path.exists(path) and time.time() - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S
+    path, now_s = attempt.outcome_path, attempt.space.runtime.now_ms() / 1000
+    return os.path.exists(path) and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
