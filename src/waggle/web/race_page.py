@@ -8,19 +8,18 @@ from functools import partial
 
 from waggle.agents.races import race_status
 from waggle.agents.races.event_log import read_events
+from waggle.agents.races.running import list_running_agents
 from waggle.agents.races.timeline import RaceTimeline, build_timeline
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.commands.context import Context
 from waggle.commands.operation import NUMBER_MAX
 from waggle.commands.race.transcript import format_run_stats, transcript
 from waggle.errors import WaggleError
-from waggle.state import claims
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
 from waggle.testrunner import baselines
 from waggle.web import diff_view, timeline_chart
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
 from waggle.workqueue.scheduling import leaderboard
 
 PAGE_BYTES = 64 * 1024
@@ -80,8 +79,8 @@ def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str,
 
 def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, bool]:
     now_ms = context.runtime.now_ms()
-    running = race_status.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
-        context, task, now_ms
+    running = race_status.is_race_running(context.space, task.id) or any(
+        item.is_local for item in list_running_agents(context.space, task.id)
     )
     baseline_results = [
         item.results
@@ -94,17 +93,6 @@ def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, b
     )
     events = read_events(context.space, task.id)
     return build_timeline(events, now_ms if running else None, baseline_counts), running
-
-
-def _is_claimed_by_local_worker(context: Context, task: Task, now_ms: int) -> bool:
-    """Return whether a local `waggle work` has the task, even a killed one with a live claim."""
-    db, worker = context.space.refresh_view(), f"{context.space.replica}/{WORKER_NAME_PREFIX}"
-    is_claimed = any(
-        claim.by.startswith(worker) for claim in claims.list_active_claims(db, task.id, now_ms)
-    )
-    return is_claimed and any(
-        run.is_pending for run in list_runs(db, task.id, context.space.replica)
-    )
 
 
 def build_transcript_page(context: Context, request: PageRequest) -> PageView:

@@ -13,7 +13,7 @@ from waggle.agents.races.running import RunningAgent, format_running_details, li
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.clients.output.transcript_render import select_transcript_page
 from waggle.commands.context import Context
-from waggle.commands.race.transcript import read_new_passages
+from waggle.commands.race.transcript import hide_earlier_end, read_new_passages
 from waggle.state import steering
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
@@ -78,7 +78,7 @@ def _read_news(
     context: Context, task: Task, run: Run, offset: int, commit: str
 ) -> dict[str, object]:
     raw, offset = read_new_passages(
-        context, run, offset, OUTPUT_BYTES_MAX, is_growing=not run.status
+        context, run, offset, OUTPUT_BYTES_MAX, is_growing=not hide_earlier_end(context, run).status
     )
     page = select_transcript_page(raw[-PASSAGES_MAX:], OUTPUT_BYTES_MAX)
     work = find_unfinished_work(context.space, task, run)

@@ -7,6 +7,9 @@ import re
 from tests.support.race.workspace import FIX, TEST, Workspace
 
 from waggle.agents.races.running import list_running_agents
+from waggle.log.entry import Agent
+from waggle.space import Draft
+from waggle.state.runs import RunEnd, RunPhase
 
 
 def write_waiting_agent(workspace: Workspace) -> str:
@@ -53,3 +56,24 @@ def test_a_races_agent_is_shown_in_its_tests_and_not_afterwards(workspace: Works
         assert list_running_agents(space) == []
     phases = [entry["phase"] for entry in workspace.entries("run.phase")]
     assert phases == ["setup", "agent", "tests", "over"]
+
+
+def test_diff_and_transcript_with_several_agents_and_a_resumed_one(workspace: Workspace) -> None:
+    script = workspace.write_script("calc.py", FIX) + "print('busy', flush=True)\n"
+    names = ("ann", "ben")
+    agents = [workspace.write_agent(name, script + workspace.wait_script("go")) for name in names]
+    race = workspace.start("race", "go", "--agent", agents[0], "--agent", agents[1], "--test", TEST)
+    for name in names:
+        race.ensure_event("doing", name)
+    task = workspace.json("status")["running"][0]["task"]
+    assert f"`waggle diff {task[:8]} ann`" in workspace.json("diff", task)["unfinished"]
+
+    with workspace.space() as space:  # what a run that was paused and then resumed has recorded
+        for body in (
+            RunEnd(task=task, slot=1, status="paused"),
+            RunPhase(task=task, slot=1, phase="agent"),
+        ):
+            space.append(Draft(body=body), Agent(name="ann"))
+    assert workspace.json("transcript", task, "ann")["status"] == "unfinished"
+    workspace.unblock("go")
+    race.finish()

@@ -12,7 +12,8 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from waggle.agents.runs.side_commits import restore_newest_side_commit
 from waggle.errors import EnvironmentError, WaggleError  # noqa: A004
@@ -158,7 +159,7 @@ class Checkpointer:
         )
 
 
-class UnfinishedWork(NamedTuple):
+class UnfinishedWork(Struct, frozen=True):
     """What an agent has changed so far."""
 
     base: str

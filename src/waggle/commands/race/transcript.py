@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Annotated
 
+from msgspec.structs import replace
+
 from waggle.agents import command_lines
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.race_status import is_race_running
@@ -96,7 +98,7 @@ def _format_transcript(result: Transcript) -> Iterator[str]:
         if passage.n != previous_number + 1:
             yield ""
         previous_number = passage.n
-        yield from _format_passage(passage, "" if result.skipped_bytes else f"{passage.n:>5}  ")
+        yield from _format_passage(passage, "  " if result.skipped_bytes else f"{passage.n:>5}  ")
     if result.skipped_bytes:
         yield "this is the end of a long transcript; use --from 1 or --find TEXT to read the rest"
     elif not result.passages:
@@ -169,8 +171,7 @@ def transcript(
         reason = "with --from" if from_ else "by an agent in a race"
         raise WaggleError("usage", f"--follow cannot be used {reason}", "Leave out --follow.")
     run_task, run, other_agents = _find_task_and_run(context, task, agent)
-    if follow:
-        run = _follow_run(context, run, find)
+    run = _follow_run(context, run, find) if follow else hide_earlier_end(context, run)
     log, now_ms = get_log_path(context, run), context.runtime.now_ms()
     part = (
         LogPart(capped_log.read_capped_log(log), 0, 0)
@@ -202,6 +203,13 @@ def transcript(
         was_followed=follow,
         is_running=run.slot in _list_running_slots(context, run.task),
     )
+
+
+def hide_earlier_end(context: Context, run: Run) -> Run:
+    """Return `run` without a status if it was stopped or paused, and has been resumed since."""
+    may_resume = run.status in {"paused", "stopped"}
+    is_resumed = may_resume and run.slot in _list_running_slots(context, run.task)
+    return replace(run, status=None) if is_resumed else run
 
 
 def get_log_path(context: Context, run: Run) -> str:
@@ -238,14 +246,14 @@ def _follow_run(context: Context, run: Run, find: str) -> Run:
     context.register_stop(stopped.set)
     while is_growing and not stopped.is_set():
         runs = list_runs(context.space.refresh_view(), run.task, context.space.replica)
-        run = next(item for item in runs if item.slot == run.slot)
+        run = hide_earlier_end(context, next(item for item in runs if item.slot == run.slot))
         # A run that was killed never ends, and one that awaits its turn is not running yet.
         is_growing = not run.status and (
             is_race_running(context.space, run.task) or bool(_list_running_slots(context, run.task))
         )
         new, offset = read_new_passages(context, run, offset, END_BYTES_MAX, is_growing=is_growing)
         for passage in select_transcript_page(new, sys.maxsize, 1, find).passages:
-            context.emit("output", "\n".join(_format_passage(passage, "")), run.task)
+            context.emit("output", "\n".join(_format_passage(passage, "  ")), run.task)
         stopped.wait(FOLLOW_INTERVAL_S if is_growing else 0)
     return run
 

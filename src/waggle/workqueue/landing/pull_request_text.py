@@ -36,8 +36,8 @@ def build_pull_request_text(
         task = queue.tasks.get(queue.candidates[candidate].task)
         title = escape_markdown(task.title if task else "")
         paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
-    for candidate, finding in load_findings_by_risk(space, queue, candidates):
-        paragraphs += _describe_candidate(space, candidate, finding)
+    for queued, finding in load_findings_by_risk(space, queue, candidates):
+        paragraphs += _describe_candidate(space, queued, finding)
     return "\n\n".join(paragraphs) + "\n"
 
 
