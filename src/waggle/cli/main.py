@@ -318,7 +318,9 @@ def _get_run_outcome_label(event: Event) -> str:
 
 
 def _print_text(event: Event) -> None:
-    print_line("\n".join(map(replace_control_chars, (event.message or "").split("\n"))))
+    """Print an agent's text with a margin, so that it cannot be mistaken for waggle's output."""
+    for line in (event.message or "").split("\n"):
+        print_line(f"  {replace_control_chars(line)}")
 
 
 def _print_progress(event: Event) -> None:

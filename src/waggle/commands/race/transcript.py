@@ -253,7 +253,7 @@ def _follow_run(context: Context, run: Run, find: str) -> Run:
         )
         new, offset = read_new_passages(context, run, offset, END_BYTES_MAX, is_growing=is_growing)
         for passage in select_transcript_page(new, sys.maxsize, 1, find).passages:
-            context.emit("output", "\n".join(_format_passage(passage, "  ")), run.task)
+            context.emit("output", "\n".join(_format_passage(passage, "")), run.task)
         stopped.wait(FOLLOW_INTERVAL_S if is_growing else 0)
     return run
 
