@@ -132,7 +132,11 @@ def list_task_messages(
         " WHERE task = ? AND text IS NOT NULL ORDER BY at, id",
         (task,),
     )
-    return [StoredMessage(*row[1:], receipts.get(row[1], {})) for row in rows if row[0] in trusted]
+    return [
+        StoredMessage(message, by, at, agent, text, receipts.get(message, {}))
+        for replica, message, by, at, agent, text in rows
+        if replica in trusted
+    ]
 
 
 def list_messages(
