@@ -15,6 +15,7 @@ from waggle.log.entry import Body, Entry, Id, Name
 from waggle.state.remarks import TEXT_CHARS_MAX, list_comments_for_run
 from waggle.state.runs import Run, get_plan_timestamp, list_runs
 from waggle.state.tasks import read_task_fields
+from waggle.utils.ids import get_writer_replica
 from waggle.view.view import Tables
 
 RECEIPT_MESSAGES_MAX = 1024
@@ -182,7 +183,10 @@ def list_stops(
         return []
     fields = read_task_fields(db, task)
     text_fields = (fields[name] for name in fields if name in {"title", "prompt", "note"})
-    edited_at = max((head.at for field in text_fields for head in field.heads), default=0)
+    heads = (head for field in text_fields for head in field.heads)
+    edited_at = max(
+        (head.at for head in heads if get_writer_replica(head.by) in trusted), default=0
+    )
     return [(agent, at) for agent, at in stops if at > edited_at]
 
 

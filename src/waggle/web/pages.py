@@ -33,7 +33,7 @@ from waggle.workqueue.integration.target import load_settings
 from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree.diff import format_change_size
 
-BOARD_STATES = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")
+BOARD_STATES = ("waiting", "ready", "running", "stopped", "needs_input", "review", "done", "failed")
 CARDS_MAX = 100
 """The maximum number of tasks shown for each state. The rest are only counted."""
 ROWS_MAX = 200

@@ -30,6 +30,11 @@ def test_edited_task_is_revised_from_its_files(queue_project: QueueProject) -> N
     edit("--keep")
     assert list_results(project) == [first]
 
+    project.json("remark", task, "never mind")
+    assert "a.txt" not in project.files()
+    edit("--keep")
+    assert list_results(project) == [first]
+
     edit("--prompt", "assert open('a.txt').read() == 'old' # the agent changes nothing")
     assert project.work(*TEST).result["started"] == 1
     assert list_results(project) not in ([], [first])

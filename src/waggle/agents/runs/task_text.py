@@ -44,13 +44,14 @@ def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
 def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
     """Return the candidates that were made for another text, oldest first, with its hash.
 
-    A candidate whose agent missed a message counts too, with that message's id as its hash.
+    A candidate whose agent missed a message counts too, with a hash of that message's id.
     This includes those that have landed. Candidates of earlier versions have no hash.
     """
     db = space.refresh_view()
     hashes = candidates.read_text_hashes(db, task.id)
     missed = find_missed_messages(db, task.id, get_trusted_replicas(db, space.replica))
     for author, message in missed.items():
-        hashes |= {own: message for own, _ in candidates.list_author_commits(db, task.id, author)}
+        own = candidates.list_author_commits(db, task.id, author)
+        hashes |= {candidate: hash_text(message, "") for candidate, _ in own}
     current = list_current_hashes(space, task) if hashes else frozenset()
     return {candidate: digest for candidate, digest in hashes.items() if digest not in current}

@@ -11,6 +11,7 @@ from waggle.agents.races import race_status, stop_requests
 from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context
 from waggle.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
+from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.worker import message
 from waggle.errors import WaggleError
 from waggle.state.runs import Run, RunStatus, list_race_tasks
@@ -130,6 +131,7 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         raise _build_not_running_error(f"no race is running for task {name}, and no agent")
     _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
     _wait(context, lambda: not message.list_working_slots(context, task.id, agent))
+    refresh_snapshot(context)
     notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
     notes += [
         f"{message.format_names([item.agent])} {_OUTCOMES[item.phase]}"

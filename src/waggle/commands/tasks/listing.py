@@ -186,8 +186,8 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
         yield "its agent asks:"
         yield from format_question(result.task.id, result.queue_reason)
         return
-    if result.queue_state in {"review", "failed"}:
-        heading = "in review" if result.queue_state == "review" else "failed"
+    if result.queue_state in {"review", "failed", "stopped"}:
+        heading = "in review" if result.queue_state == "review" else result.queue_state
         yield from format_heading_with_reason(heading, result.queue_reason)
     if result.best_candidate and result.verdict:
         first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -38,14 +38,14 @@ def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "")
     return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])
 
 
-def explain_text_changes(context: Context, tasks: Iterable[Task]) -> list[str]:
+def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
     """Return what follows from the new text of each of `tasks` that has been worked on."""
     db, space, effects = context.space.refresh_view(), context.space, []
     holders = claims.group_active_claims_by_task(db, space.runtime.now_ms())
     worked_on = [
         task for task in tasks if task.id in holders or candidates.exist_for_task(db, task.id)
     ]
-    snapshot = refresh_snapshot(context) if worked_on else None
+    snapshot = refresh_snapshot(context) if tasks else None
     for task in worked_on:
         name = shorten_id(task.id)
         is_open = snapshot.tasks[task.id].state != "done" if snapshot else task.state == "open"

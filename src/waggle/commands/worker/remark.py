@@ -20,6 +20,7 @@ from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
 from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.output import CandidateShape
+from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.worker import message
 from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
@@ -32,10 +33,11 @@ from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.space import Draft
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.remarks import Remark, list_comments_for_run
 from waggle.state.runs import RunPlan, RunStatus, list_race_tasks, list_runs
 from waggle.state.steering import AgentMessage, MessageReceipt
-from waggle.state.tasks import Task
+from waggle.state.tasks import Task, read_task_fields
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
@@ -190,6 +192,7 @@ def _remark_on_task(
     if not (receivers or waiting):
         if is_race and others and not any(run.is_pending for run in others):
             return _revise_best_candidate(context, task, text, at, agent, sent)
+        refresh_snapshot(context)  # its candidate is out of date now, or its stop is lifted
         waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
     return SentMessage(
         task=task.id,
@@ -203,10 +206,12 @@ def _remark_on_task(
 def _require_open_task(context: Context, task: Task) -> None:
     """Raise `invalid` if no agent will work on `task` again."""
     landed = status_cache.find_accepted_candidate(context.space.store_dir, task.id, landed=True)
-    if landed or task.state == "dropped" or not task.visible:
+    fields = read_task_fields(context.space.refresh_view(), task.id)
+    is_closed = task.state != "open" and not get_task_state_candidate(fields)
+    if landed or is_closed or not task.visible:
         raise WaggleError(
             "invalid",
-            f"task {shorten_id(task.id)} {'has landed' if landed else 'was dropped'}, so no agent "
+            f"task {shorten_id(task.id)} {'has landed' if landed else 'is closed'}, so no agent "
             "would get the message; nothing was sent",
             "Request the change with `waggle task add TITLE`.",
         )
