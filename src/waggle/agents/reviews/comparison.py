@@ -12,6 +12,7 @@ import functools
 from collections.abc import Callable, Collection, Iterator
 
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.agents.runs.prompts import load_prompt_with_note
 from waggle.errors import WaggleError
 from waggle.ranking import comparisons
 from waggle.ranking.comparisons import Comparison, FailedTest
@@ -43,7 +44,9 @@ async def compare_candidates(
     space = suite.space
     pairs = list_uncompared_pairs(space, task.id, among)
     work_paths = read_allowed_and_denied_globs(space.refresh_view(), task)
-    tester = CrossTester(suite, work_paths, f"{task.body.title}\n{task.prompt}")
+    tester = CrossTester(
+        suite, work_paths, f"{task.body.title}\n{load_prompt_with_note(space, task)}"
+    )
     load_change = functools.cache(functools.partial(agreement.load_source_change, space.repository))
     results: dict[tuple[Contender, Contender], CrossResult] = {}
     for number, (first, second) in enumerate(pairs, 1):

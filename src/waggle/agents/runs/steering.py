@@ -13,6 +13,7 @@ from typing import Literal
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.runs import prompts, task_text
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
@@ -45,6 +46,8 @@ class TaskText(Struct, frozen=True):
 
     digest: str
     text: str
+    messages: tuple[str, ...] = ()
+    """The ids of the messages that came with it."""
 
 
 class Briefing(Struct, frozen=True, kw_only=True):
@@ -60,7 +63,7 @@ class Briefing(Struct, frozen=True, kw_only=True):
     """The news for the transcript, one item to a line."""
     text: TaskText
     message_ids: tuple[str, ...]
-    """The messages in `news`."""
+    """The messages that need a receipt."""
 
     def write_to_transcript(self, log_path: str) -> None:
         """Append the news to the agent's log."""
@@ -118,9 +121,13 @@ class Steering:
             summary.append("the task was edited; continuing with its new text")
         parts += [_MESSAGE.format(message.text) for message, _ in messages]
         pending = [message for message, is_pending in messages if is_pending]
-        news += [_MESSAGE.format(message.text) for message in pending]
+        # A conversation that another run began may also lack what only its rivals were told.
+        unseen = pending
+        if self._seen:
+            unseen = [message for message, _ in messages if message.id not in self._seen.messages]
+        news += [_MESSAGE.format(message.text) for message in unseen]
         summary += [
-            f"continuing with the message: {' '.join(item.text.split())}" for item in pending
+            f"continuing with the message: {' '.join(item.text.split())}" for item in unseen
         ]
         if self._has_started and len(parts) > 1:
             parts.append(_CONTINUE)
@@ -129,7 +136,7 @@ class Steering:
             task_prompt=parts[0],
             news="\n\n".join([*news, _CONTINUE]) if news else "",
             summary=summary,
-            text=current,
+            text=replace(current, messages=tuple(message.id for message, _ in messages)),
             message_ids=tuple(message.id for message in pending)[: steering.RECEIPT_MESSAGES_MAX],
         )
 
