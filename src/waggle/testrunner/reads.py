@@ -26,7 +26,8 @@ from waggle.testrunner.path_classifier import (
 
 _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
 _FILE_CHECK = re.compile(
-    r"[\s!({}]*(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
+    r"(?:[\s!({}]|(?:if|then|elif|else|fi|while|until|do|done)(?=\s|$))*"
+    r"(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
 )
 
 

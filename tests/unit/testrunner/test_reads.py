@@ -79,6 +79,11 @@ def test_file_checks_and_linters_do_not_claim_to_run_code(command: str) -> None:
     assert not claims_to_run_code(command)
 
 
+def test_shell_keywords_neither_run_code_nor_hide_it() -> None:
+    assert not claims_to_run_code("if [ -f x ]; then sleep 1; fi")
+    assert all(map(claims_to_run_code, ("if ./check; then true; fi", "if true; then find; fi")))
+
+
 @pytest.mark.parametrize(
     "command", ["npm test", "true && ./check", 'test "$(docker run app)" = 1', "testify", "./test"]
 )

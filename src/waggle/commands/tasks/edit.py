@@ -425,9 +425,7 @@ def _append_text_edit(
         refresh_snapshot(context)
         return replace(outcome, effect="its runs and candidates count for this text")
     changed = [] if before == task_text.hash_task_text(space, task) else [task]
-    effect = "".join(text_edits.explain_text_changes(context, changed))  # it may reopen the task
-    row = output.build_task_row(context, context.resolve_task(task.id))
-    return replace(outcome, task=row, effect=effect)
+    return replace(outcome, effect="".join(text_edits.explain_text_changes(context, changed)))
 
 
 @operation(

@@ -111,6 +111,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Whether only invited workers have tested it, so that `land` tests it first."""
     flaky_tests: tuple[str, ...] = ()
     """The tests that verdicts or tests of the branch reported as flaky in the last week."""
+    stopped: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks that a person has stopped; `why` says how to continue them."""
 
 
 Morning = QueueSummary  # the released name
@@ -162,6 +164,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         to_land=len(cached.tips),
         tested=cached.tested,
         stuck=cached.stuck,
+        stopped=select_by_state("stopped"),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         failed=select_by_state("failed"),
@@ -246,6 +249,10 @@ def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
         yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
     elif summary.failed:
         yield f"  {verdict_text.format_failure_hint(summary.failed[0].task)}"
+    for task in summary.stopped[:ROWS_MAX]:
+        yield from verdict_text.format_heading_with_reason(
+            _format_heading("stopped", task), task.why
+        )
     yield from format_questions(summary.questions)
     yield from _format_reviews(summary.for_you, len(summary.held))
 
