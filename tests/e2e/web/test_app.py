@@ -72,12 +72,16 @@ def test_cross_origin_forms_are_rejected_and_a_resubmitted_form_runs_once(
 
 
 def test_decisions_work_with_a_key_that_has_no_passphrase(web_project: WebProject) -> None:
+    task = run_fixing_race(web_project)
+    web_project.start_web_ui()
+    assert 'name="passphrase"' in web_project.get(f"task/{task}").text
     key = Path(web_project.env["WAGGLE_OPERATOR_KEY"])
     subprocess.run(["ssh-keygen", "-q", "-p", "-P", PASSPHRASE, "-N", "", "-f", key], check=True)
     unprotected = key.read_bytes()
-    web_project.start_web_ui()
-    assert 'name="passphrase"' not in web_project.get().text
-    assert "paused" in web_project.submit_form("pause", passphrase="typed anyway").lower()  # noqa: S106
+    assert 'name="passphrase"' not in web_project.get(f"task/{task}").text
+    result = web_project.json("choose", task)["winner"]["id"]
+    web_project.submit_form("approve", result=result, passphrase=PASSPHRASE)
+    assert web_project.json("choose", task)["status"] == "decided"
     assert key.read_bytes() == unprotected
     error = web_project.submit_form("task remove", task="abcdef12")
     assert "`waggle " in error
