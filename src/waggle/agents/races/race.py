@@ -249,27 +249,18 @@ class Race:
 
         An active attempt notices its stop by itself.
         """
-        for slot in added_slots:
-            self._start_added_run(slot)
-        for slot in self._jobs.keys() - self._active_slots - self._stopped_slots:
-            run = self._find_waiting_run(slot)
-            if run is not None and is_run_stopped(self.space, run):
-                self._stopped_slots.add(slot)
-                self._jobs[slot].cancel()
+        if all(job.done() for job in self._jobs.values()):  # the task group takes no more jobs
+            return
+        for run in select_runs(self.space, self.task, ()):
+            if not run.is_pending or run.slot in self._active_slots | self._stopped_slots:
+                continue
+            if run.slot in self._jobs and is_run_stopped(self.space, run):
+                self._stopped_slots.add(run.slot)
+                self._jobs[run.slot].cancel()
                 self._schedule_run(run)
-
-    def _find_waiting_run(self, slot: int) -> Run | None:
-        """Return the run in `slot` if its agent has work left and other jobs are still active."""
-        is_open = any(not job.done() for job in self._jobs.values())
-        runs = select_runs(self.space, self.task, [slot])
-        return next((run for run in runs if is_open and run.is_pending), None)
-
-    def _start_added_run(self, slot: int) -> None:
-        """Start a run that was planned after the race began, unless `only_slots` is set."""
-        run = self._find_waiting_run(slot)
-        if run is not None and slot not in self._jobs and not self.only_slots:
-            self._emit("planned", run)
-            self._schedule_run(run)
+            elif run.slot in added_slots and run.slot not in self._jobs and not self.only_slots:
+                self._emit("planned", run)
+                self._schedule_run(run)
 
     async def _execute_run(self, run: Run, *, is_stopped: bool) -> None:
         """Execute one run. Its errors do not affect the other runs."""

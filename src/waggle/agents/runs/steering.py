@@ -89,11 +89,9 @@ class Steering:
         self._path = get_session_dir(space, task.id, run) + _SEEN_SUFFIX
         self._planned = self._load_text(task)
         """The text in the prompt that the caller built."""
-        own = read_cache_file(self._path, TaskText)
-        self._has_started = own is not None
-        """Whether the run's client has been given its first prompt."""
-        previous_path = earlier and earlier.session_dir and earlier.session_dir + _SEEN_SUFFIX
-        self._seen = own or (read_cache_file(previous_path, TaskText) if previous_path else None)
+        self._seen = read_cache_file(self._path, TaskText)
+        if self._seen is None and earlier and earlier.session_dir:
+            self._seen = read_cache_file(earlier.session_dir + _SEEN_SUFFIX, TaskText)
 
     @property
     def text_hash(self) -> str:
@@ -129,7 +127,7 @@ class Steering:
         summary += [
             f"continuing with the message: {' '.join(item.text.split())}" for item in unseen
         ]
-        if self._has_started and len(parts) > 1:
+        if self._seen and len(parts) > 1:
             parts.append(_CONTINUE)
         return Briefing(
             prompt="\n\n".join(parts),
@@ -167,7 +165,7 @@ class Steering:
     def record_delivery(self, briefing: Briefing) -> None:
         """Record that the client has started with `briefing`."""
         write_private_file(self._path, msgspec.json.encode(briefing.text).decode())
-        self._seen, self._has_started = briefing.text, True
+        self._seen = briefing.text
         pending = (message.id for message, is_pending in self._list_messages() if is_pending)
         if ids := tuple(item for item in pending if item in briefing.message_ids):
             body = steering.MessageReceipt(task=self._run.task, slot=self._run.slot, messages=ids)
