@@ -26,6 +26,7 @@ def test_edited_task_is_revised_from_its_files(queue_project: QueueProject) -> N
 
     assert "out of date" in edit("--prompt", "assert open('a.txt').read() == 'old'")
     assert "a.txt" not in project.files()
+    assert project.json("task", "show", task)["task"]["state"] == "open"
     assert "out of date" in project.waggle("approve", first).err
     edit("--keep")
     assert list_results(project) == [first]

@@ -20,7 +20,6 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
-from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.tasks import output
 from waggle.errors import WaggleError
 from waggle.ledger import task_locks
@@ -422,10 +421,13 @@ def _append_text_edit(
     if is_race_agent(context.environ):  # it does not see the whole queue
         return outcome
     if keep:
-        refresh_snapshot(context)
-        return replace(outcome, effect="its runs and candidates count for this text")
-    changed = [] if before == task_text.hash_task_text(space, task) else [task]
-    return replace(outcome, effect="".join(text_edits.explain_text_changes(context, changed)))
+        text_edits.refresh_task_states(context)
+        effect = "its runs and candidates count for this text"
+    else:
+        changed = [] if before == task_text.hash_task_text(space, task) else [task]
+        effect = "".join(text_edits.explain_text_changes(context, changed))
+    row = output.build_task_row(context, context.resolve_task(task.id))
+    return replace(outcome, task=row, effect=effect)
 
 
 @operation(
