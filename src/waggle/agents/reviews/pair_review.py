@@ -120,11 +120,13 @@ async def _review_in_both_orders(
     chosen, reason = await _ask_for_choice(space, task, reviewer, base, (leader, rival))
     chosen_again, _ = await _ask_for_choice(space, task, reviewer, base, (rival, leader))
     is_consistent = chosen == chosen_again
+    # A secret of this device would get the entry quarantined, and the pair reviewed again.
+    keeps_reason = is_consistent and not space.scan_for_secrets(reason, place="reason")
     return replace(
         next(side.pair for side in leader.comparisons if side.rival == rival.id),
         reviewer=command_lines.resolve_agent_spec(reviewer.spec).name,
         preferred=chosen if is_consistent else None,
-        reason=reason if is_consistent else "",
+        reason=reason if keeps_reason else "",
     )
 
 

@@ -20,6 +20,7 @@ from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, i
 from waggle.secretscan.scanner import scan_text
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import list_questions
+from waggle.state.steering import list_task_messages
 from waggle.state.tasks import Task
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.runner import TestEnvironment
@@ -60,6 +61,7 @@ any files. Judge these points:
 
 Do not reject a change for its style. Give your reason in a few sentences; after a rejection, the
 next agent gets it as guidance. Then write `APPROVE` or `REJECT` alone on the last line."""
+_MESSAGE = "\n\nThe user's later message to {to}, which takes precedence over the task:\n\n{text}"
 _RESTORED = (
     " These files configure coding agents, so they are as before the change there; judge their"
     " changes from the diff: {paths}."
@@ -111,10 +113,15 @@ def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None
 
 
 def load_task_text(space: LocalSpace, task: Task) -> str:
-    """Return `task` as a reviewer gets it: with its note and the operator's answers."""
+    """Return `task` as a reviewer gets it: with its note, and the user's answers and messages."""
     db = space.refresh_view()
-    questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
-    return f"{prompts.load_prompt_with_note(space, task)}{prompts.format_answers(questions)}"
+    trusted = get_trusted_replicas(db, space.replica)
+    answers = prompts.format_answers(list_questions(db, trusted, task.id))
+    messages = "".join(
+        _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
+        for item in list_task_messages(db, task.id, trusted)
+    )
+    return f"{prompts.load_prompt_with_note(space, task)}{answers}{messages}"
 
 
 async def review_candidate(

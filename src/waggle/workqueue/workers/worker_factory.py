@@ -58,7 +58,7 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     reviewer: str | None
     """The agent that reviews every passing candidate."""
     agents_review: bool
-    """Whether the worker's own agents may review what the tests cannot decide."""
+    """Whether the worker's own agents may review candidates."""
     session: str | None
 
 

@@ -13,9 +13,15 @@ from waggle.agents.reviews.reviewer import (
     DIFF_CHARS_MAX,
     choose_reviewer,
     format_diff_tests_first,
+    load_task_text,
     parse_rejection_and_reason,
 )
 from waggle.git.locate import find_repository
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.steering import AgentMessage
+from waggle.state.task_entries import TaskAdd
+from waggle.state.tasks import find_task
 from waggle.worktree.diff import build_patch
 
 
@@ -116,3 +122,13 @@ def test_instructions_include_what_they_link_import_and_run(tmp_path: Path) -> N
         set(list_changed_instructions(find_repository(str(tmp_path), {}), base, commit))
         == obeyed.keys()
     )
+
+
+def test_the_reviewer_knows_how_the_agents_were_redirected(space: LocalSpace) -> None:
+    me = Agent(name="me")
+    task = space.append(Draft(body=TaskAdd(title="Paint it red")), me).id
+    space.append(Draft(body=AgentMessage(task=task, text="Blue instead")), me)
+    space.append(Draft(body=AgentMessage(task=task, text="Use a roller", to="bob")), me)
+    text = load_task_text(space, find_task(space.refresh_view(), task))
+    assert text.index("Paint it red") < text.index("Blue instead") < text.index("one agent only")
+    assert "bob" not in text  # a pair review hides the authors
