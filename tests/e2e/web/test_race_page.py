@@ -130,6 +130,8 @@ def test_changes_so_far_are_those_of_the_last_checkpoint(
 
     wait_until(shows_added_line, "a checkpoint has the new line")
     expect(page.locator(".file .new").first).to_have_text("y = 1")
+    assert "+y = 1" in web_project.waggle("diff", task, "ben").out
+    assert f"for another, run `waggle diff {task[:8]} ann`" in web_project.waggle("diff", task).out
     web_project.unblock("more")
     web_project.unblock("end")
     race.finish()
