@@ -104,6 +104,7 @@ class Devices:
         hook.parent.mkdir(exist_ok=True)
         hook.write_text("#!/bin/sh\nexit 1\n", encoding="utf-8")
         hook.chmod(0o755)
+        self.stack.callback(hook.unlink)  # so that the worker can push when it is stopped
         self.measure(self.far, 1)
 
 
@@ -117,7 +118,7 @@ def format_row(route: str, delays: list[float], goal: str, goal_s: float) -> str
 def main() -> None:
     """Measure the three routes, and write the page."""
     parser = argparse.ArgumentParser(prog="python -m bench steering", description=__doc__)
-    parser.add_argument("--messages", type=int, default=10, help="for each route")
+    parser.add_argument("--messages", type=int, default=5, help="for each route")
     parser.add_argument("--out", type=Path, default=get_page("steering"))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory, ExitStack() as stack:
