@@ -89,8 +89,16 @@ def find_stray_files(
     return {
         path: kind
         for path, kind in suspects.items()
-        if posixpath.basename(path) not in task and not _is_referred_to(path, kind, names)
+        if not _is_requested(path, task) and not _is_referred_to(path, kind, names)
     }
+
+
+def _is_requested(path: str, task: str) -> bool:
+    """Return whether `task` names the file, or has every word of a name such as check_links.py."""
+    words = re.split(r"[-_]", posixpath.splitext(path)[0].lower())
+    may_be_a_tool = _MAYBE_SCRATCH.match(path) and path.endswith(_SCRIPT_SUFFIXES)
+    is_described = may_be_a_tool and all(word in task.lower() for word in words)
+    return bool(is_described) or posixpath.basename(path) in task
 
 
 def _is_referred_to(path: str, kind: StrayKind, names: Collection[str]) -> bool:

@@ -23,6 +23,7 @@ def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProj
     with project.space() as space:
         assert push_checkpoints(space, "origin", [project.git("rev-parse", "main")], {}) is None
     assert "waggle" not in project.git("ls-remote", "origin")
+    assert "waggle sync" not in project.waggle("status").out
 
     config.write_text(shared)
     project.write({"mine": "x"})

@@ -59,6 +59,8 @@ def test_a_file_that_the_work_or_the_task_names_is_intended() -> None:
     assert classify("debug.py", FLAT) == "scratch"
     assert classify("debug.py", FLAT, added="import debug") is None
     assert classify("debug.py", FLAT, task="Add a debug module") is None
+    assert classify("check_links.py", FLAT, task="Add a script that checks links") is None
+    assert classify("check_links.py", FLAT, task="Fix the broken links") == "scratch"
     assert classify("run.log", FLAT, task="Commit run.log") is None
     assert classify("calc.py.bak", FLAT, task="Fix calc.py") == "scratch"
     assert classify("reproduce.py", FLAT, task="Steps to reproduce") == "scratch"

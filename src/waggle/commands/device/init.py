@@ -18,6 +18,7 @@ from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
 from waggle.git.permissions import read_shared_mode, share_store_for_reading
 from waggle.git.remote import find_remotes
+from waggle.git.subprocess_git import Git
 from waggle.log.sshsig import format_public_key
 from waggle.logstore.commit import add_allowed_signers
 from waggle.logstore.segments import collect_diverged_entries
@@ -36,6 +37,11 @@ UNSAFE_FILESYSTEMS = frozenset(
      "fuse.vmhgfs-fuse", "drvfs", "webdav", "davfs"}
 )  # fmt: skip
 """File systems on which SQLite's write-ahead log is unsafe between machines."""
+
+_PUSH_NOTE = (
+    "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote; "
+    "to keep them here, set `local_only = true` in .git/waggle/config.toml"
+)
 
 
 def get_filesystem_type(path: str) -> str:
@@ -203,6 +209,10 @@ def init(
 
     owner, created, public_key = _create_store(context)
     services, service_keys = propose_services(context)
+    # The first push is announced too, but by then it is too late to change the setting.
+    will_push = created and (
+        remote or "origin" in Git(repository.git_dir).run_text("remote").split()
+    )
     return Initialised(
         replica=owner.replica,
         created=created,
@@ -210,7 +220,7 @@ def init(
         operator=public_key,
         remotes=_add_remotes(context, remote),
         files=agent_plan.apply() if agent_plan else [],
-        notes=agent_plan.notes if agent_plan else (),
+        notes=(*(agent_plan.notes if agent_plan else ()), *([_PUSH_NOTE] if will_push else ())),
         proposal=propose_test_settings(context, services=service_keys),
         services=services,
     )

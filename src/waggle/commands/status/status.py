@@ -264,7 +264,7 @@ def status(context: Context) -> StatusShape:
         retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),
         untrusted=count_untrusted_candidates(space),
         race_counts=count_race_tasks(db, context.runtime.now_ms()),
-        has_remote=bool(remotes) or _has_configured_remote(space),
+        has_remote=not space.config.local_only and (bool(remotes) or _has_configured_remote(space)),
         running=tuple(list_running_agents(space)),
         open_races=_list_races_with_findings(context),
     )
