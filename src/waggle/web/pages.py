@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.races import race_status
+from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
@@ -183,6 +184,7 @@ def _iter_task_states(
     titles = {row.id: row.title for row in rows}
     awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    running = list_running_agents(context.space)
     for row in rows:
         if row.removed:
             continue
@@ -204,7 +206,8 @@ def _iter_task_states(
         if state == "waiting" and not detail:
             names = [titles.get(other.id, other.id[:8]) for other in row.waits]
             detail = f"depends on {', '.join(names[:3])}" if names else ""
-        yield state, row.id, row.title, detail
+        agents = [item for item in running if item.task == row.id and state == "running"]
+        yield state, row.id, row.title, "; ".join(map(format_running_details, agents)) or detail
 
 
 def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:

@@ -22,6 +22,7 @@ def test_a_run_is_watched_redirected_and_stopped(web_project: WebProject, page: 
     agent = web_project.write_agent("ann", script)
     worker = web_project.start("work", "--agent", agent, "--test", "true", "--until", "empty")
     wait_until(lambda: "waiting</pre>" in web_project.get(f"task/{task}").text, "the agent prints")
+    assert "ann, working, " in web_project.get().text
     page.goto(f"{url}task/{task}")
     output, box = page.get_by_label("Transcript"), page.get_by_label("Message for ann")
     output.evaluate("list => { list.scrollTop = 40 }")

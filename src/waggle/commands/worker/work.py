@@ -294,7 +294,10 @@ async def _run_worker(
     config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
     worker = Worker(worker_context, config, onto)
-    has_remote = target.choose_remote(open_common_git(context.repository)) is not None
+    has_remote = (
+        not context.space.config.local_only
+        and target.choose_remote(open_common_git(context.repository)) is not None
+    )
     shutdown = Shutdown(
         worker_context.sign_off, partial(context.emit, "warning"), has_remote=has_remote
     )
