@@ -104,15 +104,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
     queued_candidates = _load_candidates(
         db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
     )
-    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note"))}
-    edited.update(steering.list_steered_tasks(db))
-    queued_candidates |= {
-        candidate: msgspec.structs.replace(queued_candidates[candidate], outdated_text=text_hash)
-        for task in listed
-        if task.id in edited
-        for candidate, text_hash in find_outdated_candidates(space, task).items()
-        if candidate in queued_candidates
-    }
+    queued_candidates |= _mark_outdated_candidates(space, listed, queued_candidates)
     records = _load_forge_records(db, trusted)
     planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
     revised = _map_revisions_to_originals(planned, records, queued_candidates)
@@ -246,6 +238,22 @@ def _load_candidates(
             repeats=row.repeats,
         )
     return loaded
+
+
+def _mark_outdated_candidates(
+    space: LocalSpace, listed: Sequence[Task], queued_candidates: Mapping[str, QueuedCandidate]
+) -> dict[str, QueuedCandidate]:
+    """Return those of `queued_candidates` that are out of date, marked as such."""
+    db = space.refresh_view()
+    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note"))}
+    edited.update(steering.list_steered_tasks(db))
+    return {
+        candidate: msgspec.structs.replace(queued_candidates[candidate], outdated_text=text_hash)
+        for task in listed
+        if task.id in edited
+        for candidate, text_hash in find_outdated_candidates(space, task).items()
+        if candidate in queued_candidates
+    }
 
 
 def _find_promised_test_count_change(
