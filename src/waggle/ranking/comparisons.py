@@ -52,6 +52,8 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     first_failed: FailedTests = ()
     """Those of them that failed on `first`."""
     second_failed: FailedTests = ()
+    obstacle: ShortText = ""
+    """Why the tests of one could not be run on the other, or ""."""
     reviewer: ShortText = ""
     """The agent that reviewed the pair, or "" if none has."""
     preferred: Id | None = None

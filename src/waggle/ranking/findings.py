@@ -258,6 +258,10 @@ def _find_tie(
         return None
     side = get_side(first, tied[0].id)
     review = _describe_review(side.pair, index_passing((first, *tied))) if side else ""
+    pairs = (own.pair for own in first.comparisons if any(own.rival == item.id for item in tied))
+    if obstacle := next((pair.obstacle for pair in pairs if pair.obstacle), ""):
+        reason = sanitize_line(obstacle, TEST_CHARS_SHOWN)
+        review = f"; their own tests could not be run on each other, because {reason}{review}"
     return replace(
         plain,
         kind="tie",

@@ -50,6 +50,8 @@ class CrossResult(Struct, frozen=True):
     passed: frozenset[str] = frozenset()
     failed: dict[str, str] = {}
     """The failure message of each failed test, by name."""
+    obstacle: str = ""
+    """Why the tests could not be run, or "" if they were or there are none."""
 
 
 class NewNames(Struct, frozen=True, kw_only=True):
@@ -113,6 +115,8 @@ class CrossTester:
     async def run_on_rival(self, author: Contender, rival: Contender) -> CrossResult:
         """Run the tests of `author` on `rival`. Raise `environment` if no test can run here."""
         commit = await asyncio.to_thread(self._move_to_base, author, rival.base)
+        if commit is None:
+            return CrossResult(obstacle="their bases conflict")
         changed = await asyncio.to_thread(self._list_changed_tests, rival.base, commit)
         if not changed:
             return CrossResult()
@@ -129,7 +133,7 @@ class CrossTester:
         counted = own.passing - own.flaky - outdated - {*author.verdict.flaky_tests}
         tested = await self._run_on_code(commit, rival.commit, files, counted)
         if tested.suite.setup_error:
-            return CrossResult()
+            return CrossResult(obstacle="the setup failed")
         names = await asyncio.to_thread(self._find_new_names, commit, rival, changed)
         failed = list_counted_failures(tested.suite, counted, names)
         unloaded = tested.suite.unloaded.intersection(files)
@@ -147,8 +151,8 @@ class CrossTester:
         passed = (counted - existing) & tested.suite.passing if is_valid else frozenset()
         return CrossResult(passed, failed)
 
-    def _move_to_base(self, author: Contender, base: str) -> str:
-        """Return the change of `author` on `base`, or `base` itself if the two conflict.
+    def _move_to_base(self, author: Contender, base: str) -> str | None:
+        """Return the change of `author` on `base`, or None if the two conflict.
 
         Otherwise its test files could hold tests of other tasks, which the rival does not have.
         """
@@ -157,7 +161,7 @@ class CrossTester:
         tree = MergeCache(self._repository).create_memory_tree(base)
         changes = tree.merge(author.base, author.commit)
         if isinstance(changes, MergeConflict):
-            return base
+            return None
         moved = NewCommit(
             changes=changes, message="Move\n", name="waggle", email="test@waggle.invalid", at_s=0
         )

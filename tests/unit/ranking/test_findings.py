@@ -67,6 +67,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
     ([compare("ab", "similar")], {"a": VERIFIED}, "agree", False, "pass each other's tests"),
     ([compare("ab", "similar", first_ran=0)], {}, "tie", False, "at random to break the tie"),
     ([compare("ab", "same change")], {"b": {"group": VoterGroup("model:a")}}, "tie", False, "tie"),
+    ([compare("ab", obstacle="the setup failed")], {}, "tie", False, "could not be run on each"),
     ([compare("ab", "same change", "b")], {}, "better", False, "a is better: b fails a's test"),
     ([compare("ab", fails="b")], {"b": VERIFIED}, "better", False, "a is better"),
     ([compare("ab", fails="b")], {"a": {"flags": ("x",)}}, "disagree", True, "b and a disagree"),

@@ -65,6 +65,7 @@ async def compare_candidates(
             second_lines=second_change.size,
             first_ran=len(on_first.passed) + len(on_first.failed),
             second_ran=len(on_second.passed) + len(on_second.failed),
+            obstacle=on_first.obstacle or on_second.obstacle,
             first_failed=_list_failed_tests(space, on_first),
             second_failed=_list_failed_tests(space, on_second),
         )

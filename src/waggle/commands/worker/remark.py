@@ -120,7 +120,7 @@ def _format_revision_result(result: RevisionResult | SentMessage) -> Iterator[st
     progress_style="race",
     status=lambda result: 0 if isinstance(result, SentMessage) or result.passed else EXIT_FAILED,
     tool=Tool(
-        "Redirect a task's running agents, or have a candidate revised.",
+        "Message a task's or candidate's agent.",
         arguments=(Arg("result", "task or candidate id", name="target"), Arg("text", "messages")),
     ),
     race_refusal="an agent in a race cannot start other agents",
@@ -152,7 +152,7 @@ def remark(
         candidate_id = context.resolve_candidate(result, newest_race=True)
     except WaggleError as error:
         task = None
-        with suppress(WaggleError):
+        with suppress(WaggleError):  # the error about the candidate says more
             task = context.resolve_task(result) if result else None
         if task is None or error.code == "ambiguous":
             raise
