@@ -212,7 +212,7 @@ def needs_passphrase(environ: Mapping[str, str]) -> bool:
     """Return whether a decision needs a passphrase. Its command reports a missing or broken key."""
     try:
         return operator_key.has_passphrase(environ)
-    except WaggleError:
+    except WaggleError:  # the command itself reports that
         return False
 
 
