@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 ANN = Agent(name="ann")
 CODES = {
     "git", "ssh-keygen", "medium", "disk", "store", "format", "config", "journal", "key", "clock",
+    "log-size",
     "unsealed", "ref", "mirror", "objects", "lock", "temporary", "held", "view", "worktree",
     "filters", "shared-files",
 }  # fmt: skip

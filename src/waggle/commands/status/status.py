@@ -188,7 +188,7 @@ def _format_status(result: StatusShape) -> Iterator[str]:
 
 def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
     for item in running[:RUNNING_MAX]:
-        yield f"running  {shorten_id(item.task)} {sanitize_line(item.title, TITLE_CHARS_MAX)}"
+        yield f"running  task {shorten_id(item.task)} {sanitize_line(item.title, TITLE_CHARS_MAX)}"
         yield f"  {format_running_details(item)}"
         if item.last_action:
             yield sanitize_line(f"  | {item.last_action}", COLUMNS)
@@ -203,7 +203,8 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
 def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
     for race in races[:ROWS_MAX]:
         label = "decide" if race.finding.needs_person else "race"
-        yield f"{label:<8} {shorten_id(race.task)} {sanitize_line(race.title, TITLE_CHARS_MAX)}"
+        title = sanitize_line(race.title, TITLE_CHARS_MAX)
+        yield f"{label:<8} task {shorten_id(race.task)} {title}"
         lines = (*format_finding(race.finding), *format_choices(race.finding, queued=False))
         yield from (f"  {line}" for line in lines)
     if len(races) > ROWS_MAX:
