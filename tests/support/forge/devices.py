@@ -19,6 +19,7 @@ from waggle.git.locate import find_repository
 from waggle.log.entry import Agent, Body
 from waggle.log.sshsig import sign_message
 from waggle.ranking.candidates import Candidate
+from waggle.ranking.comparisons import Comparison
 from waggle.ranking.rulings import Ruling
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
@@ -27,7 +28,10 @@ from waggle.state.agent_questions import RunQuestion
 from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.tasks import Task, find_task
 from waggle.store.operator_key import derive_public_key
+from waggle.testrunner.contenders import list_uncompared_pairs
 from waggle.view.trust import Trust
+from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
 from waggle.workqueue.scheduling.scheduler import ATTEMPTS_MAX, ScheduledTask
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
@@ -164,7 +168,18 @@ class Device:
         self.append(run)
         candidate = self.space.append(Draft(body=body, commits=(commit,)), AGENT).id
         self.append(RunEnd(task=run.task, slot=run.slot, status="done", candidate=candidate))
+        self._compare_rivals(run.task)
         return candidate
+
+    def _compare_rivals(self, task: str) -> None:
+        """Record that no test separates the candidates of `task`, as a worker would find."""
+        if not list_uncompared_pairs(self.space, task):
+            return
+        rivals = group_rivals_by_task(load_queue_state(self.space, ())).get(task, [])
+        for first, second in list_uncompared_pairs(self.space, task, list_passing_ids(rivals)):
+            self.append(
+                Comparison(first=first.id, second=second.id, level="same files", similarity=0)
+            )
 
 
 def create_devices(
