@@ -105,6 +105,8 @@ class LocalSpace:
         self._open_view(copy=copy)
         self.last_written: Written | None = None
         """The most recent entry written through this object."""
+        self.on_notice: Callable[[str], object] | None = None
+        """Tells the user about an action that other people can see."""
         self._objects: Objects | None = None
         self._owner: Identity | None = None
 

@@ -258,6 +258,7 @@ def _create_event_listener(
         "events": _print_daemon_or_queue_event,
         "text": _print_text,
         "progress": _print_progress,
+        "nothing": _print_notice,
     }
     if operation.progress_style in line_printers and not as_json:
         return line_printers[operation.progress_style], lambda: None
@@ -321,6 +322,11 @@ def _print_text(event: Event) -> None:
     """Print an agent's text with a margin, so that it cannot be mistaken for waggle's output."""
     for line in (event.message or "").split("\n"):
         print_line(f"  {replace_control_chars(line)}")
+
+
+def _print_notice(event: Event) -> None:
+    if event.event == "notice":
+        _print_progress(event)
 
 
 def _print_progress(event: Event) -> None:

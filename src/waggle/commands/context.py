@@ -161,6 +161,7 @@ class Context:
     def use_already_open_space(self, space: LocalSpace) -> None:
         """Use a space that is already open, and leave it open afterwards."""
         self._space, self._space_is_borrowed = space, True
+        space.on_notice = lambda text: self.emit("notice", text)
 
     def execute(self, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
         """Run a command. All interfaces use this, so that a restricted context can refuse it.
@@ -357,7 +358,9 @@ class Context:
         """Open a space, for another thread or under another name. The caller must close it."""
         from waggle.state.registry import FOLDS
 
-        return LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
+        space = LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
+        space.on_notice = lambda text: self.emit("notice", text)
+        return space
 
     def reopen_space(self) -> None:
         """Open the space again on its next use, because the store's settings have changed."""

@@ -23,7 +23,7 @@ from waggle.forge.round import CommitRewriter, Round
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.space import LocalSpace
-from waggle.sync.git_sync import FirstPush, GitSync, publish_withheld_commits
+from waggle.sync.git_sync import GitSync, publish_withheld_commits
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.utils.model import Model
 from waggle.workqueue.settings.forge_settings import ForgeSettings
@@ -68,7 +68,6 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     wait_s: float = 0.0,
     rewrite: CommitRewriter | None = None,
     on_done: Callable[[ReportedAction], None] = lambda _step: None,
-    on_first_push: Callable[[FirstPush], None] | None = None,
 ) -> RoundReport:
     """Run one round, and report errors instead of raising them.
 
@@ -85,7 +84,7 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
         is_dry_run=dry_run,
         rewrite=rewrite,
     )
-    runner = _RoundRunner(round_, on_done, on_first_push)
+    runner = _RoundRunner(round_, on_done)
     runner.run_and_record_error(lambda: runner.run(wait_s))
     return runner.build_report()
 
@@ -93,7 +92,6 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
 def sync_log(
     round_: Round,
     remotes: Sequence[Remote],
-    on_first_push: Callable[[FirstPush], None] | None = None,
 ) -> None:
     """Exchange logs with `remotes`. Raise `unreachable` if that fails for the first of them."""
     space = round_.space
@@ -101,7 +99,7 @@ def sync_log(
     upload_candidate_content(space, remotes)  # `waggle sync` reports a failure
     transport = Transport(space.repository.common_dir, round_.environ, SYNC_TIMEOUT_S)
     hidden = space.get_distrusted_replicas()
-    report = GitSync(space, transport, hidden=hidden, on_first_push=on_first_push).sync(remotes)
+    report = GitSync(space, transport, hidden=hidden).sync(remotes)
     round_.discard_snapshot()
     if trouble := report.remotes[0].trouble:
         raise WaggleError(
@@ -122,9 +120,7 @@ class _RoundRunner:
         self,
         round_: Round,
         on_done: Callable[[ReportedAction], None],
-        on_first_push: Callable[[FirstPush], None] | None,
     ) -> None:
-        self._on_first_push = on_first_push
         self._round = round_
         self._on_done = on_done
         self._plans: dict[StagePlanner, Plan] = {}
@@ -142,9 +138,7 @@ class _RoundRunner:
             round_.space.resolve_remotes((), os.getcwd()), key=lambda remote: not remote.can_push
         )
         # This also publishes what a killed round left in the journal.
-        is_synced = self.run_and_record_error(
-            lambda: sync_log(round_, remotes, self._on_first_push)
-        )
+        is_synced = self.run_and_record_error(lambda: sync_log(round_, remotes))
         if not self._plan_all_stages() or not is_synced:
             return
         lease = ForgeLease(round_.space, remotes[0])
@@ -153,9 +147,9 @@ class _RoundRunner:
             if not self._holder:
                 round_.confirm_lease = lease.renew_if_due
                 round_.record_own_login()  # the sync publishes it before the first comment
-                sync_log(round_, remotes, self._on_first_push)
+                sync_log(round_, remotes)
                 self.run_and_record_error(self._apply_all_stages)
-                sync_log(round_, remotes, self._on_first_push)
+                sync_log(round_, remotes)
         finally:
             lease.release()
 

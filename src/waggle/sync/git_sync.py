@@ -191,14 +191,18 @@ class GitSync:
 
         `should_relay` decides whether this store pushes another replica's log to a remote.
         Heartbeats are exchanged with a remote at most every `heartbeat_interval_ms`.
-        `on_first_push` is called before a remote gets this device's log for the first time.
+        `on_first_push` is called before a remote gets this device's log for the first time. By
+        default, that push is announced through `space.on_notice`.
         """
         self.space = space
         self.transport = transport
         self.hidden = hidden
         self.should_relay = should_relay
         self.heartbeat_interval_ms = heartbeat_interval_ms
-        self.on_first_push = on_first_push
+        notify = space.on_notice
+        self.on_first_push = on_first_push or (
+            partial(announce_first_push, notify) if notify else None
+        )
         self.committed: list[CommittedSegment] = []
         """The log segments that were committed during the sync."""
 

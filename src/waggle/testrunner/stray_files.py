@@ -46,6 +46,7 @@ _SCRATCH = re.compile(r"(?i:repro(?:duce|ducer|duction)?|scratch)(?![a-z])")
 _MAYBE_SCRATCH = re.compile(r"(?i:debug|te?mp|verify|(?:check|try)(?=[-_]))(?![a-z])")
 """Words that also name real modules, so they count only at the top level."""
 _SCRATCH_TEST = re.compile(r"test_(?:fix|issue|bug|repro|reproduce|reproduction)(?![a-z])")
+_SCRIPT_REQUEST = re.compile(r"(?i)\b(?:scripts?|repro|reproducer|reproduction)\b|^\W*reproduce\b")
 _NOTES = re.compile(r"(?:\w+_)?(?:summary|fix|solution|implementation)(?:_\w+)?\.md", re.IGNORECASE)
 _USUAL_DIRECTORY = re.compile(
     r"\.|(?:src|lib|bin|tests?|specs?|e2e|docs?|examples?|scripts|tools|bench\w*|internal|cmd|pkg)$"
@@ -61,6 +62,11 @@ def load_stray_files(
         return {}
     base_paths = checkout.read_tree_entries(repository, base).keys()
     return find_stray_files(edits, base_paths, "\n".join([task.prompt, *task.body.tests]))
+
+
+def may_ask_for_script(prompt: str) -> bool:
+    """Return whether a script that looks like scratch work could be what `prompt` asks for."""
+    return bool(_SCRIPT_REQUEST.search(prompt))
 
 
 def list_leftovers(strays: Mapping[str, StrayKind]) -> list[str]:

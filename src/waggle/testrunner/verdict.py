@@ -70,6 +70,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     added_packages: tuple[str, ...] = ()
     changed_path_count: int = 0
     stray_files: Mapping[str, StrayKind] = {}
+    may_want_script: bool = False
+    """Whether the task may ask for what looks like a scratch script."""
     missing_setup: str = ""
     """A sentence that names the changed dependencies that nothing installed."""
     lacks_installer: bool = False
@@ -237,6 +239,8 @@ def _fail_if_only_stray_files(evidence: Evidence) -> Verdict | None:
     leftovers = list_leftovers(evidence.stray_files)
     if not leftovers or len(leftovers) < evidence.changed_path_count:
         return None
+    if evidence.may_want_script and "scratch" in evidence.stray_files.values():
+        return None  # it needs review instead
     if find_fixed_tests(_get_run(evidence, "base"), _get_run(evidence, "own")):
         return None  # the tests need them, whatever their names suggest
     return _make_verdict("failed", f"adds only stray files: {_format_paths(leftovers)}")

@@ -145,7 +145,11 @@ class ActionRunner:
             for expired in finished[:-HISTORY_MAX]:
                 del self._actions[expired.key]
 
+        notices: list[str] = []
+
         def record_progress(event: Event) -> None:
+            if event.event == "notice":
+                notices.append(event.message or "")
             action.progress = " ".join(filter(None, (event.agent, event.message or event.event)))
             if name == "try":  # a new mapping, because another thread may be rendering the old one
                 action.events = {**action.events, event.candidate or event.message: event}
@@ -155,14 +159,14 @@ class ActionRunner:
                 with self._open_context(key if writes else None) as context:
                     context.on_event = record_progress
                     bind_stop_future(context, stopped)
-                    action.output = tuple(work(context))
+                    action.output = (*work(context), *notices)
                 action.status = "done"
             except BaseException as error:  # noqa: BLE001 - show every error to the user
                 hint = "Please report this bug: run `waggle bug` in a terminal."
                 reported = (
                     error if isinstance(error, WaggleError) else wrap_unexpected_error(error, hint)
                 )
-                action.output = (f"{reported.message}.{reported.doubt}",)
+                action.output = (f"{reported.message}.{reported.doubt}", *notices)
                 action.next_step = explain_options(reported.next_step, name)
                 action.status = "failed"
             finally:

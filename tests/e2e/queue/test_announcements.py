@@ -37,3 +37,10 @@ def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProj
     advice = landed.out.partition("To update it, run `")[2].partition("`")[0]
     subprocess.run(["sh", "-c", advice], cwd=project.repo_root, check=True)
     assert {"a", "mine"} <= project.files("main")
+
+
+def test_any_command_that_pushes_the_log_first_says_so(queue_project: QueueProject) -> None:
+    queue_project.clone()
+    queue_project.task("pass")
+    assert "for the first time" in queue_project.waggle("members", "archive").err
+    assert not queue_project.waggle("members", "archive").err

@@ -12,6 +12,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.changes import ChangeSummary
 from waggle.testrunner.reads import FileReads
 from waggle.testrunner.results import TestOutcome, TestResults, build_results
+from waggle.testrunner.stray_files import may_ask_for_script
 from waggle.testrunner.suite_run import (
     CommandResult,
     SuiteRun,
@@ -392,3 +393,17 @@ def test_stray_files_are_named_and_count_by_kind(
     evidence = Evidence(change=CODE, changed_path_count=path_count, stray_files={"file": stray})
     verdict, _ = run_gate(evidence, base=base, own="+a")
     assert (verdict.kind, verdict.stray_files) == (kind, ("file",))
+
+
+@pytest.mark.parametrize(
+    ("prompt", "kind"),
+    [
+        ("Write a script that triggers the crash", "needs_review"),
+        ("Reproduce the crash", "needs_review"),
+        ("Fix the crash. Steps to reproduce: run it", "failed"),
+    ],
+)
+def test_a_script_that_the_task_may_want_does_not_fail(prompt: str, kind: str) -> None:
+    evidence = Evidence(change=CODE, changed_path_count=1, stray_files={"repro.py": "scratch"})
+    evidence = replace(evidence, may_want_script=may_ask_for_script(prompt))
+    assert run_gate(evidence, base="+a", own="+a")[0].kind == kind

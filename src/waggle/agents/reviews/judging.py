@@ -33,7 +33,7 @@ from waggle.testrunner.gate import (
     run_gate,
 )
 from waggle.testrunner.runner import TestRun
-from waggle.testrunner.stray_files import load_stray_files
+from waggle.testrunner.stray_files import load_stray_files, may_ask_for_script
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence
 from waggle.utils.ids import get_writer_replica
@@ -109,7 +109,12 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
     """
     space, is_queued = suite.space, origin.queue_target is not None
     strays = await asyncio.to_thread(load_stray_files, space.repository, origin.base, commit, task)
-    evidence = replace(origin.outcome, required_commands=task.body.tests, stray_files=strays)
+    evidence = replace(
+        origin.outcome,
+        required_commands=task.body.tests,
+        stray_files=strays,
+        may_want_script=may_ask_for_script(task.prompt),
+    )
     visible = hidden = CheckRuns()
     if suite.commands and not is_queued:
         old, visible = await run_base_tests(suite, task, commit, origin)

@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from waggle.commands.context import Context
 from waggle.commands.forge_config import open_forge_driver
-from waggle.sync.git_sync import announce_first_push
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.model import Model
@@ -92,7 +91,6 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             wait_s=options.wait_s,
             rewrite=partial(_apply_hooks_and_signing, context, options),
             on_done=lambda step: context.emit("forge", format_step(step)),
-            on_first_push=partial(announce_first_push, partial(context.emit, "notice")),
         )
     context.space.commit_journal()
     result = msgspec.convert(report, ForgeSynced, from_attributes=True)

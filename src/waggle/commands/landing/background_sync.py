@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
@@ -11,7 +10,7 @@ from waggle.git.remote import Remote, get_remote_url
 from waggle.git.transport import Transport
 from waggle.space import LocalSpace
 from waggle.state.retirement import get_retired_replicas
-from waggle.sync.git_sync import GitSync, Report, announce_first_push, publish_withheld_commits
+from waggle.sync.git_sync import GitSync, Report, publish_withheld_commits
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.sync.send_check import get_hidden_replicas
@@ -97,7 +96,6 @@ def _exchange_logs(
         space,
         transport,
         hidden=get_hidden_replicas(space, send_only=send_only),
-        on_first_push=partial(announce_first_push, partial(context.emit, "notice")),
     )
     report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
     for message in () if send_only else archive_when_due(space, transport, remotes, report):
