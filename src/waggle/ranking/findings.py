@@ -87,7 +87,8 @@ def compute_finding(
         return plain
     outdated = _find_outdated_tests(plain, ranked)
     if first.is_outdated:
-        return replace(plain, line=f"{first.name}'s change is out of date: the task's text changed")
+        cause = "the task was edited or got a message"
+        return replace(plain, line=f"{first.name}'s change is out of date: {cause}")
     if first.id not in passing:
         return outdated or plain
     disagreement = _find_disagreement(plain, first, passing)

@@ -11,13 +11,14 @@ import shlex
 from collections.abc import Mapping, Sequence
 
 from waggle.agents import command_lines
+from waggle.agents.runs import prompts
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent, format_writer
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
 from waggle.state.runs import RunPlan, list_runs
-from waggle.state.tasks import Task, TaskAdd, read_task_fields
+from waggle.state.tasks import Task, TaskAdd
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
@@ -36,7 +37,6 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
     Raises `not_allowed` for another device's task, unless `allow_trusted` is set and that device is
     trusted. Also raises it if an untrusted device edited the title or prompt.
     """
-    fields = read_task_fields(space.refresh_view(), task.id)
     trusted = get_trusted_replicas(space.refresh_view(), space.replica)
     device = get_writer_replica(task.by)
     if device not in (trusted if allow_trusted else {space.replica}):
@@ -51,16 +51,15 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
             if allow_trusted
             else "Add your own task with `waggle race`, or check this task's candidates manually.",
         )
-    for writer in (fields["title"].latest_head.by, fields["prompt"].latest_head.by):
-        if get_writer_replica(writer) not in trusted:
-            raise WaggleError(
-                "not_allowed",
-                f"{format_writer(writer)} edited this task's instructions on a device that you do "
-                "not trust",
-                f"Read the task with `waggle task show {shorten_id(task.id)}`, then set its "
-                f"instructions yourself: `waggle task edit {shorten_id(task.id)} --title TITLE "
-                "--prompt TEXT`.",
-            )
+    if writer := prompts.find_untrusted_editor(space, task.id):
+        raise WaggleError(
+            "not_allowed",
+            f"{format_writer(writer)} edited this task's instructions on a device that you do "
+            "not trust",
+            f"Read the task with `waggle task show {shorten_id(task.id)}`, then set its "
+            f"instructions yourself: `waggle task edit {shorten_id(task.id)} --title TITLE "
+            "--prompt TEXT`.",
+        )
     return task
 
 

@@ -87,6 +87,14 @@ def load_trusted_note(space: LocalSpace, task: Task) -> str:
     return str(note.decoded_value) if has_trusted_note else ""
 
 
+def find_untrusted_editor(space: LocalSpace, task: str) -> str | None:
+    """Return who wrote the title or prompt of `task` last, if that was on an untrusted device."""
+    db = space.refresh_view()
+    fields, trusted = read_task_fields(db, task), get_trusted_replicas(db, space.replica)
+    writers = (fields["title"].latest_head.by, fields["prompt"].latest_head.by)
+    return next((writer for writer in writers if get_writer_replica(writer) not in trusted), None)
+
+
 def fence_as_data(text: str) -> str:
     """Return `text` in a code fence that nothing in it can close."""
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])

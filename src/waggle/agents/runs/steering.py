@@ -100,19 +100,18 @@ class Steering:
 
     def has_news(self) -> bool:
         """Return whether a message waits for the agent, or its task was edited."""
-        task = find_task(self._space.refresh_view(), self._run.task)
         has_message = any(is_pending for _, is_pending in self._list_messages())
-        return has_message or self.text_hash not in task_text.list_current_hashes(self._space, task)
+        return has_message or self._is_edited(self._load_trusted_task())
 
     def build_briefing(self, planned_prompt: str) -> Briefing:
         """Bring `planned_prompt` up to date with the task's text and messages."""
-        task = find_task(self._space.refresh_view(), self._run.task)
-        current, messages = self._load_text(task), self._list_messages()
+        task, messages = self._load_trusted_task(), self._list_messages()
+        current = self._load_text(task) if task else self._seen or self._planned
         parts = [planned_prompt.replace(self._planned.text, current.text, 1)]
         if current.text not in parts[0]:  # it changed while the caller built the prompt
             parts.append(_EDITED.format(current.text))
         news, summary = [], []
-        if self._seen and self.text_hash not in task_text.list_current_hashes(self._space, task):
+        if self._seen and self._is_edited(task):
             withdrawn = _WITHDRAWN.format(prompts.fence_as_data(self._seen.text))
             parts.append(withdrawn)
             news += [_EDITED.format(current.text), withdrawn]
@@ -170,6 +169,14 @@ class Steering:
         if ids := tuple(item for item in pending if item in briefing.message_ids):
             body = steering.MessageReceipt(task=self._run.task, slot=self._run.slot, messages=ids)
             self._space.append(Draft(body=body), self._by)
+
+    def _load_trusted_task(self) -> Task | None:
+        """Return the task, or None if its text comes from a device that may not instruct agents."""
+        task = find_task(self._space.refresh_view(), self._run.task)
+        return None if prompts.find_untrusted_editor(self._space, task.id) else task
+
+    def _is_edited(self, task: Task | None) -> bool:
+        return bool(task and self.text_hash not in task_text.list_current_hashes(self._space, task))
 
     def _load_text(self, task: Task) -> TaskText:
         # The hash comes first, so that a concurrent edit makes the result out of date.

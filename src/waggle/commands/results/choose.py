@@ -238,6 +238,7 @@ def record_ruling(
     context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
+    leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
     written, body = context.append(sign_ruling(context, key, task, candidate, reason))
     context.space.commit_journal()
     landed = find_other_landed_candidate(context, task, body.candidate)

@@ -1,0 +1,36 @@
+"""Which edits of its task reach a running agent."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.runs import prompts
+from waggle.agents.runs.steering import Steering
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.runs import list_runs
+from waggle.state.task_entries import TaskAdd, TaskEdit
+from waggle.state.tasks import find_task
+
+
+def test_edit_from_an_untrusted_device_does_not_reach_the_agent(
+    space: LocalSpace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    me = Agent(name="me")
+    task = space.append(Draft(body=TaskAdd(title="paint it red")), me).id
+    space.append(Draft(body=build_next_run_plan(space, task, "true")), me)
+    (run,) = list_runs(space.refresh_view(), task, space.replica)
+    os.makedirs(space.get_run_path(task))
+    steering = Steering(space, find_task(space.refresh_view(), task), run, me, None)
+    steering.record_delivery(steering.build_briefing("paint it red"))
+    space.append(Draft(body=TaskEdit(task=task, over=(task,), title="paint it teal")), me)
+    assert steering.has_news()
+    assert "teal" in steering.build_briefing("paint it red").news
+
+    monkeypatch.setattr(prompts, "get_trusted_replicas", lambda _db, _replica: frozenset())
+    assert not steering.has_news()
+    briefing = steering.build_briefing("paint it red")
+    assert (briefing.prompt, briefing.news) == ("paint it red", "")
