@@ -38,9 +38,9 @@ UNSAFE_FILESYSTEMS = frozenset(
 )  # fmt: skip
 """File systems on which SQLite's write-ahead log is unsafe between machines."""
 
-_PUSH_NOTE = (
-    "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote; "
-    "to keep them here, set `local_only = true` in .git/waggle/config.toml"
+_PUSH_NOTES = (
+    "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote",
+    "to keep them here, set `local_only = true` in .git/waggle/config.toml",
 )
 
 
@@ -220,7 +220,7 @@ def init(
         operator=public_key,
         remotes=_add_remotes(context, remote),
         files=agent_plan.apply() if agent_plan else [],
-        notes=(*(agent_plan.notes if agent_plan else ()), *([_PUSH_NOTE] if will_push else ())),
+        notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
         proposal=propose_test_settings(context, services=service_keys),
         services=services,
     )
