@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
+from msgspec import field
 from msgspec.structs import replace
 
 from waggle.ranking.ballot import BallotCandidate
@@ -44,15 +45,15 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     kind: FindingKind = "none"
     line: str = ""
     """The finding and its reason in one sentence, without a final period."""
-    candidates: tuple[str, ...] = ()
+    candidates: list[str] = field(default_factory=list)
     """The ids of the candidates that it is about, in the order of their ranks."""
     level: AgreementLevel | None = None
     """How close the nearest passing candidate of another model family is to the first one."""
-    failures: tuple[RivalFailure, ...] = ()
+    failures: list[RivalFailure] = field(default_factory=list)
     """The assertions to decide between, or those that show why the first candidate is better."""
     review_reason: str = ""
     """Why the reviewer preferred a candidate, if it was asked. The text is untrusted."""
-    outdated_tests: tuple[str, ...] = ()
+    outdated_tests: list[str] = field(default_factory=list)
     """Existing tests that agents of several model families break."""
     needs_person: bool = False
     """Whether nothing may land until a person decides."""
@@ -125,9 +126,9 @@ def _find_outdated_tests(
         kind="outdated_test",
         line=f"A test may be outdated: {_format_names(agents)} each break "
         f"{_format_test(tests[0])}{more}, which may describe the old behaviour",
-        candidates=tuple(item.id for item in agents),
-        failures=tuple(_build_failure(item, None, FailedTest(test=tests[0])) for item in agents),
-        outdated_tests=tuple(tests),
+        candidates=[item.id for item in agents],
+        failures=[_build_failure(item, None, FailedTest(test=tests[0])) for item in agents],
+        outdated_tests=tests,
         needs_person=not (is_approved and all(breakers[test][0] is first for test in tests)),
     )
 
@@ -155,10 +156,10 @@ def _find_disagreement(
         plain,
         kind="disagree",
         line=f"{one.name} and {other.name} disagree: {evidence}{_describe_review(pair, passing)}",
-        candidates=(one.id, other.id),
+        candidates=[one.id, other.id],
         level=pair.level,
         review_reason=pair.reason,
-        failures=(*own, *others),
+        failures=[*own, *others],
         needs_person=not _is_settled(pair, first),
     )
 
@@ -194,9 +195,9 @@ def _find_agreement(
         plain,
         kind="agree",
         line=line,
-        candidates=tuple(item.id for item in agents),
+        candidates=[item.id for item in agents],
         level="same change" if same else "similar",
-        failures=tuple(failures),
+        failures=failures,
     )
 
 
@@ -226,8 +227,8 @@ def _find_better(
             plain,
             kind="better",
             line=f"{first.name} is better: {_describe_failure(flaws[0][0])}",
-            candidates=(first.id, *(item.id for item in different)),
-            failures=tuple(failure for failures in flaws for failure in failures),
+            candidates=[first.id, *(item.id for item in different)],
+            failures=[failure for failures in flaws for failure in failures],
         )
     other = next((item for item in ranked if item.result != first.result), None)
     if different or not other or other.rejected is not None or not other.checks.failed:
@@ -241,7 +242,7 @@ def _find_better(
         plain,
         kind="better",
         line=plain.line + "".join(f"; {other.name} fails {_format_test(test)}" for test in tests),
-        candidates=(first.id, other.id),
+        candidates=[first.id, other.id],
     )
 
 
@@ -268,7 +269,7 @@ def _find_tie(
         kind="tie",
         line=plain.line + review,
         review_reason=side.pair.reason if side else "",
-        candidates=(first.id, *(item.id for item in tied)),
+        candidates=[first.id, *(item.id for item in tied)],
     )
 
 

@@ -414,6 +414,8 @@ def _append_text_edit(
 
     space, task = context.space, context.resolve_task(body.task)
     before = task_text.hash_task_text(space, task)
+    if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
+        before = ""  # the first call has changed the text already
     body = text_edits.keep_results(context, task, body, prompt) if keep else body
     outcome = _append_task_edit(context, body, bounds, prompts.build_prompt_attachment(prompt))
     prompts.save_oversized_prompt_locally(space, task.id, prompt)
