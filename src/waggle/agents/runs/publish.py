@@ -9,7 +9,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from waggle.agents.runs.task_text import hash_task_text
+from waggle.agents.runs.task_text import hash_task_prompt
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
@@ -81,7 +81,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
 ) -> Written | None:
     """Publish `commit` as a candidate. Return None if it equals this author's previous one.
 
-    `text_hash` identifies the text that it was made for, by default that of `task`.
+    `text_hash` identifies the text that it was made for, by default the prompt of `task`.
     Raises `limit` (a file is too large), `held` (a secret is suspected) or `invalid` (no change).
     """
     repository = space.repository
@@ -89,7 +89,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     tree = commits.get_tree_id(repository, commit)
     if base is not None:
         _require_publishable_change(space, base, commit, tree)
-    raced, text_hash = origin != "freely", text_hash or hash_task_text(space, task)
+    raced, text_hash = origin != "freely", text_hash or hash_task_prompt(space, task)
     hashes = candidates.read_text_hashes(space.refresh_view(), task.id)
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
@@ -188,7 +188,7 @@ def publish_content(
         supersedes=previous[0] if previous else None,
         summary=claims.summary,
         raced=raced,
-        text_hash=hash_task_text(space, task),
+        text_hash=hash_task_prompt(space, task),
     )
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
     space.commit_journal()

@@ -34,11 +34,17 @@ def hash_task_text(space: LocalSpace, task: Task) -> str:
     return hash_text(prompts.load_full_prompt(space, task), prompts.load_trusted_note(space, task))
 
 
+def hash_task_prompt(space: LocalSpace, task: Task) -> str:
+    """Return the hash for a candidate that is published by hand, which holds under any note."""
+    return hash_text(prompts.load_full_prompt(space, task), "\0")
+
+
 def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
     """Return the hash of the text of `task`, and those of the texts that it merely corrects."""
     db, current = space.refresh_view(), hash_task_text(space, task)
     trusted = get_trusted_replicas(db, space.replica)
-    return frozenset((current, *list_kept_hashes(db, task.id, current, trusted)))
+    kept = list_kept_hashes(db, task.id, current, trusted)
+    return frozenset((current, hash_task_prompt(space, task), *kept))
 
 
 def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
