@@ -89,6 +89,7 @@ from waggle.commands.members.trust import (
 )
 from waggle.commands.proposed_tests import ProposedServices, ProposedTests
 from waggle.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
+from waggle.commands.race.message import SentMessage
 from waggle.commands.race.output import RunShape
 from waggle.commands.race.stop import StoppedRace
 from waggle.commands.race.transcript import Transcript
@@ -139,7 +140,6 @@ from waggle.commands.tasks.output import (
 )
 from waggle.commands.worker.answer import Answered, ResumedRun
 from waggle.commands.worker.cost import CostOf, CostRow, Costs
-from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned, ProposedShape
 from waggle.commands.worker.remark import RevisionResult, SentBack

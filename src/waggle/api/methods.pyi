@@ -52,6 +52,7 @@ from waggle.commands.members.retirement import Retired
 from waggle.commands.members.trust import MemberList, TrustDecisionRecorded
 from waggle.commands.operation import AnyOperation
 from waggle.commands.race.clean import Cleaned
+from waggle.commands.race.message import SentMessage
 from waggle.commands.race.stop import StoppedRace
 from waggle.commands.race.transcript import Transcript
 from waggle.commands.results.apply import AppliedShape, Difference
@@ -73,7 +74,6 @@ from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
 from waggle.commands.tasks.listing import TaskDetail, TaskRows
 from waggle.commands.worker.answer import Answered
 from waggle.commands.worker.cost import Costs
-from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.pause import Paused
 from waggle.commands.worker.plan import Planned
 from waggle.commands.worker.remark import RevisionResult

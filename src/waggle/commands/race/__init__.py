@@ -6,6 +6,7 @@ launch           starts a race for `race`, `remark` and `answer`
 broker_launcher  lets sandboxed agents reach waggle
 output           the result of a race and its summary
 stop             the `stop` command
+message          writes a message or a stop for a task's agents, and waits for them
 transcript       the `transcript` command
 clean            the `clean` command
 demo             the `demo` command

@@ -11,8 +11,8 @@ from waggle.agents.races import race_status, stop_requests
 from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context
 from waggle.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
+from waggle.commands.race import message
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.worker import message
 from waggle.errors import WaggleError
 from waggle.state.runs import Run, RunStatus, list_race_tasks
 from waggle.state.steering import AgentStop

@@ -11,7 +11,6 @@ plan            `plan`, in which an agent splits a goal into tasks
 pause           `pause` and `resume`
 answer          `answer`, the reply to an agent's question
 remark          `remark`, which sends review comments to an agent
-message         writes a message or a stop for a task's agents, and waits for them
 single_run      one attempt outside a worker, for such feedback
 cost            `cost`
 summary         the queue's part of `status`

@@ -15,14 +15,14 @@ from waggle.agents import command_lines
 from waggle.agents.races import feedback, race_status, run_planning
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.commands.race import message
 from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
+from waggle.commands.race.message import SentMessage
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
 from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.worker import message
-from waggle.commands.worker.message import SentMessage
 from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
