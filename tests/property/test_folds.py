@@ -38,7 +38,7 @@ from waggle.view.trust import DECISION_KINDS
 from waggle.view.view import Fold, LazyFold, View, hash_fold_schema
 
 TRUSTED = frozenset(derive_replica_id(public(number)) for number in range(3))
-WEIGHTED_RULES = {"voices", "support", "record"}
+WEIGHTED_RULES = {"voices", "support", "record", "untrusted"}
 """Rules that depend on track records. They are covered by test_voter_weights.py."""
 SEEDS = st.integers(0, 2**32 - 1)
 

@@ -248,6 +248,7 @@ _TIE_BREAK_REASONS = {
     "agreement": "ranks first because other agents agree with it more",
     "verified": "ranks first because a test proves that its change works",
     "record": "ranks first because of the authors' track records",
+    "untrusted": "ranks first only because untrusted devices favor it",
     "lot": "was picked at random to break the tie",
 }
 
@@ -437,6 +438,7 @@ _RUNNER_UP_REASONS = {
     "agreement": "is as good, but other agents agree with it less",
     "verified": "is as good, but no test proves it",
     "record": "is as good, but ranks lower on the authors' track records",
+    "untrusted": "is as good, but untrusted devices favor it less",
     "lot": "is as good, so the tie was broken at random",
     "last": "",
     NEXT_REJECTED: "",

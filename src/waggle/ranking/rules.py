@@ -358,6 +358,23 @@ def _score_by_track_record(
     )(contenders, number, track_records)
 
 
+def _score_by_untrusted_votes(
+    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
+) -> Scores:
+    """Score by untrusted approvals, which never lift an invented name above a race agent."""
+    has_verified_rival = not all(item.group.unverified for item in contenders)
+
+    def count(item: BallotCandidate) -> int:
+        if item.group.unverified and has_verified_rival:
+            return 0
+        tallies = (*item.votes, *item.opinions)
+        return sum(tally.ups for tally in tallies if tally.group.key == UNTRUSTED_GROUP)
+
+    return _make_scorer(count, lambda item: format_count(count(item), "counted approval"))(
+        contenders, number, track_records
+    )
+
+
 # --- counting votes ----------------------------------------------------------------------------
 
 
@@ -501,6 +518,12 @@ _ALL_RULES = (
         score=_score_by_track_record,
     ),
     Rule(
+        name="untrusted",
+        label="the votes and checks of untrusted devices",
+        prefers="more approving votes and passing checks from untrusted devices",
+        score=_score_by_untrusted_votes,
+    ),
+    Rule(
         name="trust",
         prefers="a candidate from a trusted device",
         score=_make_scorer(
@@ -534,7 +557,9 @@ _ALL_RULES = (
 RULES: Mapping[str, Rule] = {rule.name: rule for rule in _ALL_RULES}
 ALIASES: Mapping[str, str] = {"calibrated": "voices"}
 """Former rule names that are still accepted."""
-DEFAULT_RULE = "checks > support > trust > warnings > rival_tests > similarity > verified > record"
+DEFAULT_RULE = (
+    "checks > support > trust > warnings > rival_tests > similarity > verified > record > untrusted"
+)
 """The rule for tasks that name none. docs/concepts/ranking.md gives the reasons for this order."""
 
 

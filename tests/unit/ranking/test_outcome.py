@@ -129,6 +129,7 @@ PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
     ("confidence", {"confidence": 0}, {}, "0% stated confidence vs. no confidence stated"),
     ("voices", {"votes": (make_tally(1),)}, {}, "backed by 2 of 3 participants: "),
     ("support", {"votes": (make_tally(1),)}, {}, "1 of 1 participant: v (no track record) vs. "),
+    ("untrusted", {"opinions": (make_tally(1, family="strangers"),)}, {}, "1 counted approval"),
     ("trust", {}, {"group": VoterGroup("strangers")}, "vs. from an untrusted device"),
     ("warnings", {}, {"flags": ("edits a test",)}, "no warnings vs. 1 warning"),
     ("verified", {"verdict": Verdict(kind="verified")}, {}, "verified with no warnings vs. "),
