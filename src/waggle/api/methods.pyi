@@ -901,7 +901,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Update your branch to the tested waggle/next. The branch moves to exactly what was tested, or not at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed."""
+        """Update your branch to the tested waggle/next. The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to it and leaves your local branch as it is. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed."""
     def combine(
         self,
         first: CandidateLike,
