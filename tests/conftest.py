@@ -93,6 +93,12 @@ def temporary_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(autouse=True)
+def isolate_debug_log(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep `--verbose`, which lasts as long as the process, from reaching later tests."""
+    monkeypatch.setattr("waggle.utils.debug._logger", None)
+
+
+@pytest.fixture(autouse=True)
 def isolate_git_environment(
     tmp_path: Path, temporary_home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
