@@ -46,6 +46,7 @@ Arguments in bold are required.
 
 A result is returned both as text and as structured content that follows the tool's output schema.
 Empty fields are omitted, and text beyond 20,000 characters is truncated with a notice.
+The announcement of the first push of the log follows the text, and is in the field `notices`.
 
 Most calls run one at a time, and finish once they have started, even if they are cancelled. The
 long-running tools, {long_tools}, run concurrently with other calls and stop when they are

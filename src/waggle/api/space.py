@@ -52,6 +52,7 @@ _LOG.addHandler(logging.NullHandler())  # silent unless the program configures l
 _LOG_LEVELS = {
     "warning": logging.WARNING,
     "trouble": logging.WARNING,
+    "notice": logging.WARNING,
     "doing": logging.DEBUG,
     "checkpoint": logging.DEBUG,
 }

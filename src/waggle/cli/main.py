@@ -263,7 +263,7 @@ def _create_event_listener(
     if operation.progress_style in line_printers and not as_json:
         return line_printers[operation.progress_style], lambda: None
     if operation.progress_style in {"nothing", "progress"}:
-        return (lambda _event: None), (lambda: None)
+        return _print_notice, lambda: None
     if as_json:
 
         def print_json_event(event: Event) -> None:

@@ -248,12 +248,23 @@ class Dispatcher:
             return _build_error_result(
                 WaggleError("usage", f"unknown tool {name!r}", f"Available tools: {tool_names}.")
             )
+        notices: list[str] = []
+
+        def listen(event: Event) -> None:
+            if event.event == "notice":  # clients need not ask for progress, nor show it
+                notices.append(escape_invisible(event.message or ""))
+            on_event(event)
+
         try:
-            return self._run_tool(tool, arguments, client, on_event)
+            result = self._run_tool(tool, arguments, client, listen)
         except WaggleError as error:
-            return _build_error_result(error, tool)
+            result = _build_error_result(error, tool)
         except Exception as error:  # noqa: BLE001 - report a bug like any other error
-            return self._close_store_and_report_bug(error)
+            result = self._close_store_and_report_bug(error)
+        fields = {**result.fields, "notices": notices} if notices else result.fields
+        return ToolResult(
+            fields=fields, text="\n".join([result.text, *notices]), error=result.error
+        )
 
     def _run_tool(
         self, tool: Tool, arguments: Mapping[str, Any], client: str | None, on_event: EventListener

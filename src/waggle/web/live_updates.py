@@ -31,7 +31,7 @@ def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
         running = site.actions.running
         return {
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
-            **(running_page.collect_live_values(context, race_task) if race_task else {}),
+            **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.wrong) + len(attention.waits),
             "trials": site.actions.compute_trials_version(),

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.races import race_status
-from waggle.agents.races.running import format_running_details, list_running_agents
+from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
@@ -29,6 +29,7 @@ from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import format_count, format_local_time
 from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
+from waggle.web.running_page import describe_running_tasks
 from waggle.web.site import PageRequest, PageView
 from waggle.workqueue.integration.target import load_settings
 from waggle.workqueue.scheduling import leaderboard, status_cache
@@ -184,7 +185,7 @@ def _iter_task_states(
     titles = {row.id: row.title for row in rows}
     awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
-    running = list_running_agents(context.space)
+    running = describe_running_tasks(list_running_agents(context.space))
     for row in rows:
         if row.removed:
             continue
@@ -206,8 +207,7 @@ def _iter_task_states(
         if state == "waiting" and not detail:
             names = [titles.get(other.id, other.id[:8]) for other in row.waits]
             detail = f"depends on {', '.join(names[:3])}" if names else ""
-        agents = [item for item in running if item.task == row.id and state == "running"]
-        yield state, row.id, row.title, "; ".join(map(format_running_details, agents)) or detail
+        yield state, row.id, row.title, (state == "running" and running.get(row.id)) or detail
 
 
 def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:

@@ -5,7 +5,7 @@ They are part of the task's page and of its timeline. page.js adds what `/follow
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -51,15 +51,24 @@ def add_running_agents(
     return replace(view, values={**view.values, **values}, live=live)
 
 
-def collect_live_values(context: Context, task: str) -> dict[str, str]:
-    """Return the values on the cards that are updated live."""
-    return _describe_agents(list_running_agents(context.space, task))
+def collect_live_values(context: Context) -> dict[str, str]:
+    """Return the details of each running agent, for its card, and of each task, for lists."""
+    agents = list_running_agents(context.space)
+    return _describe_agents(agents) | describe_running_tasks(agents)
+
+
+def describe_running_tasks(agents: Sequence[RunningAgent]) -> dict[str, str]:
+    """Return the details of all the `agents` of each task."""
+    return {
+        task: "; ".join(format_running_details(item) for item in agents if item.task == task)
+        for task in {item.task for item in agents}
+    }
 
 
 def _describe_agents(agents: Iterable[RunningAgent]) -> dict[str, str]:
     """Return what follows the name of each agent on its card."""
     return {
-        f"{item.replica}-{item.slot}": format_running_details(item)
+        f"{item.task}-{item.replica}-{item.slot}": format_running_details(item)
         .removeprefix(item.agent)
         .lstrip(", ")
         for item in agents

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import subprocess
+from contextlib import closing
 
+import pytest
 from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
+from tests.support.mcp.local_server import LocalServer
 
 from waggle.workqueue.scheduling.checkpoint_sync import push_checkpoints
 
@@ -42,5 +45,18 @@ def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProj
 def test_any_command_that_pushes_the_log_first_says_so(queue_project: QueueProject) -> None:
     queue_project.clone()
     queue_project.task("pass")
-    assert "for the first time" in queue_project.waggle("members", "archive").err
+    assert "for the first time" in queue_project.waggle("members", "archive", "--json").err
     assert not queue_project.waggle("members", "archive").err
+
+
+def test_a_tool_call_that_pushes_the_log_first_says_so(
+    queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # A message is pushed only if there is another device.
+    monkeypatch.setattr("waggle.commands.race.message.get_trusted_replicas", lambda *_: {"a", "b"})
+    queue_project.clone()
+    task = queue_project.task("pass")
+    with closing(LocalServer(queue_project)) as server:
+        result = server.call_raw("remark", {"target": task, "text": ["use the parser"]})
+    assert "for the first time" in result.text
+    assert "for the first time" in result.fields["notices"][0]

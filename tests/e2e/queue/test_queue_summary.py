@@ -38,7 +38,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
         assert "invoices END\n" in text
         assert "\x1b" not in text
         assert f"waggle answer {tasks['price the order'][:8]}" in text
-    assert re.search(r"no code change: .*no test proves it\n +\w+ export as CSV", status)
+    assert re.search(r"no code change: .*no test proves it\n +candidate \w+ export as CSV", status)
     assert [title for title in tasks if branch.count(title) != 1] == []
 
     shown = run_and_read(queue_project, "show", tasks["greet with hi"])

@@ -68,6 +68,7 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
 
     page.goto(web_project.start_web_ui())
     expect(page.locator("#review")).to_contain_text(task["finding"]["line"])
+    expect(page.locator("#review .pill.done")).to_have_count(0)
     left, right = page.locator(".assertions pre").all()
     expect(left).to_contain_text("<i>odd</i>")
     assert left.evaluate("item => item.offsetLeft") < right.evaluate("item => item.offsetLeft")

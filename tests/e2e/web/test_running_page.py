@@ -20,11 +20,14 @@ def test_a_run_is_watched_redirected_and_stopped(web_project: WebProject, page: 
     url = web_project.start_web_ui()
     task = web_project.json("task", "add", "Polish the lantern")["task"]["id"]
     agent = web_project.write_agent("ann", script)
+    page.goto(f"{url}task/{task}")
     worker = web_project.start("work", "--agent", agent, "--test", "true", "--until", "empty")
     wait_until(lambda: "waiting</pre>" in web_project.get(f"task/{task}").text, "the agent prints")
-    assert "ann, working, " in web_project.get().text
-    page.goto(f"{url}task/{task}")
+    overview = page.context.new_page()
+    overview.goto(url)
+    expect(overview.get_by_text("ann, working, ")).to_be_visible()
     output, box = page.get_by_label("Transcript"), page.get_by_label("Message for ann")
+    expect(output).to_contain_text("waiting")
     output.evaluate("list => { list.scrollTop = 40 }")
     box.fill("use the parser")
     position = box.bounding_box()
@@ -42,6 +45,7 @@ def test_a_run_is_watched_redirected_and_stopped(web_project: WebProject, page: 
     page.get_by_role("button", name="Stop").click()
     expect_action_result(page, "stopped")
     worker.finish()
+    expect(overview.get_by_text("no longer running")).to_be_visible()
     page.reload()
     expect(page.get_by_label("This task is stopped")).to_be_visible()
     assert "+y = 1" in web_project.waggle("diff", task).out

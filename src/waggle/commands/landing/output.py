@@ -356,7 +356,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
     for task, conflicting in unfinished[:shown]:
         state = "question" if task.state == "needs_input" else task.state
-        heading = f"{state:<8} {shorten_id(task.task)}  {sanitize_line(task.title, 50)}"
+        heading = f"{state:<8} task {shorten_id(task.task)} {sanitize_line(task.title, 50)}"
         if task.state == "needs_input":
             yield heading
             yield from verdict_text.format_question(task.task, task.why)

@@ -286,8 +286,12 @@ def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
 
 def _format_heading(label: str, task: WaitingTask) -> str:
     waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
-    title = sanitize_line(task.title, TITLE_CHARS_MAX)
-    return f"{label:<8} {shorten_id(task.result or task.task)} {title}{waiting}"
+    return f"{label:<8} {_format_id_and_title(task)}{waiting}"
+
+
+def _format_id_and_title(task: WaitingTask) -> str:
+    kind, title = "candidate" if task.result else "task", sanitize_line(task.title, TITLE_CHARS_MAX)
+    return f"{kind} {shorten_id(task.result or task.task)} {title}"
 
 
 def _format_finding(task: WaitingTask) -> Iterator[str]:
@@ -349,7 +353,7 @@ def _format_compared_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterato
     """Yield the candidates that would land and had rivals, the riskiest first."""
     compared = [task for task in tasks_to_land if task.finding.line or task.finding.level]
     for task in sorted(compared, key=lambda task: task.finding.sort_key)[:ROWS_MAX]:
-        yield f"  {shorten_id(task.result or '')} {sanitize_line(task.title, TITLE_CHARS_MAX)}"
+        yield f"  {_format_id_and_title(task)}"
         yield from (f"  {line}" for line in _format_finding(task))
     if len(compared) > ROWS_MAX:
         yield f"  … {len(compared) - ROWS_MAX} more with several candidates: `waggle next`"
@@ -364,8 +368,6 @@ def _format_unverified_candidates(tasks_to_land: Sequence[WaitingTask]) -> Itera
     for (label, caveat), tasks in unproven.items():
         yield f"  {label}: {caveat}"
         for task in tasks[:UNPROVEN_MAX]:
-            yield (
-                f"    {shorten_id(task.result or '')} {sanitize_line(task.title, TITLE_CHARS_MAX)}"
-            )
+            yield f"    {_format_id_and_title(task)}"
         if len(tasks) > UNPROVEN_MAX:
             yield f"    … {len(tasks) - UNPROVEN_MAX} more: `waggle next`"

@@ -82,7 +82,7 @@ async function refreshTrials(version) {
 // the user is reading.
 const PASSAGES_MAX = 2000;
 const isSelecting = (element) => !getSelection().isCollapsed && getSelection().containsNode(element, true);
-for (const card of queryAll("[data-follow]")) {
+function followCard(card) {
   const [output, changes, newer] = queryAll(".output, .so-far, .newer", card);
   const isAtEnd = () => output.scrollHeight - output.scrollTop - output.clientHeight < 4 && !isSelecting(output);
   let commit = changes.dataset.commit;
@@ -117,6 +117,27 @@ for (const card of queryAll("[data-follow]")) {
   document.addEventListener("numbers", loadNews);
   output.addEventListener("scrollend", () => output.children.length > PASSAGES_MAX && loadNews());
 }
+queryAll("[data-follow]").forEach(followCard);
+
+// An agent that starts later gets its card at the end of the page, where it moves nothing.
+const hasCard = (key) => document.querySelector(`[data-running="${CSS.escape(key)}"]`);
+let isAddingCards = false;
+async function addCards(update) {
+  const task = document.querySelector("[data-agents-of]")?.dataset.agentsOf;
+  if (!task || isAddingCards || Object.keys(update).every((key) => !key.startsWith(`${task}-`) || hasCard(key))) return;
+  isAddingCards = true;
+  const text = await fetch(location.pathname).then((response) => response.text()).catch(() => "");
+  isAddingCards = false;
+  const fresh = new DOMParser().parseFromString(text, "text/html");
+  const cards = queryAll(".working [data-running]", fresh).filter((element) => !hasCard(element.dataset.running)).map((element) => element.closest(".card"));
+  if (!cards.length) return;
+  const group = fresh.querySelector(".working");
+  group.replaceChildren(...cards);
+  document.querySelector("main").append(group.previousElementSibling, group); // with its style sheet
+  queryAll("[data-follow]", group).forEach(followCard);
+  document.body.dataset.live = fresh.body.dataset.live;
+  subscribe();
+}
 
 // Only a visible page subscribes, because a browser allows just six connections for each host.
 const live = document.getElementById("live");
@@ -129,7 +150,12 @@ function applyUpdate(update) {
   for (const element of queryAll("[data-number]")) {
     if (element.dataset.number in update) element.textContent = update[element.dataset.number] || "";
   }
-  for (const element of queryAll("[data-running]")) element.textContent = update[element.dataset.running] ?? "no longer running";
+  for (const element of queryAll("[data-running]")) {
+    if (element.dataset.running in update) element.dataset.seen = "";
+    const text = update[element.dataset.running] ?? "no longer running";
+    if ("seen" in element.dataset && element.textContent !== text) element.textContent = text;
+  }
+  addCards(update);
   for (const element of queryAll("[data-set]")) {
     const [attribute, name] = element.dataset.set.split(" "); // for example, an SVG path
     if (name in update) element.setAttribute(attribute, update[name]);

@@ -279,11 +279,14 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         description = description or (
             "continuing an earlier attempt" if plan.initial_change else ""
         )
+        name = command_lines.resolve_agent_spec(plan.agent).name
 
         def listen(event: Event) -> None:
             verdict = delivery.verdict
-            if event.event == "started" and description and not event.message:
-                event = replace(event, message=description)
+            if event.event == "started":
+                note = f"({event.agent} is another run of {name})" if event.agent != name else ""
+                message = f"{event.message or description} {note}".strip()
+                event = replace(event, message=message or None)
             elif event.event == "ended" and verdict is not None:
                 message = event.message or format_verdict(verdict)
                 event = replace(event, verdict=verdict.kind, message=message)
