@@ -26,13 +26,15 @@ from waggle.utils.polling import iter_poll_intervals
 _REVIEW_EVENTS = {
     "approved": "APPROVED", "changes_requested": "REQUEST_CHANGES", "commented": "COMMENT",
 }  # fmt: skip
+_BACKGROUND_TIMEOUT_S = 180.0
 _repository_numbers = itertools.count(1)
 
 
 def _poll_until(condition: Callable[[], object]) -> None:
-    """Wait for something that Gitea does in the background. pytest's timeout ends the wait."""
-    intervals = iter_poll_intervals()
+    """Wait for something that Gitea does in the background."""
+    intervals, deadline = iter_poll_intervals(), time.monotonic() + _BACKGROUND_TIMEOUT_S
     while not condition():
+        assert time.monotonic() < deadline, f"Gitea never reached {condition}"
         time.sleep(next(intervals))
 
 

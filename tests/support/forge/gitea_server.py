@@ -74,6 +74,10 @@ ENABLED = false
 ISSUE_INDEXER_TYPE = db
 [queue]
 TYPE = channel
+; A channel notes an item as queued only after sending it. If the reader is faster, the note stays
+; for ever, and that pull request is never checked for conflicts again, so it cannot be merged.
+[queue.pr_patch_checker]
+TYPE = level
 [log]
 LEVEL = Warn
 """
