@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from waggle.forge.model import (
@@ -17,7 +18,7 @@ from waggle.forge.model import (
     Review,
 )
 
-CHECK_LOG_BYTES_MAX = 64 * 1024
+CHECK_LOG_BYTES_MAX = 16 * 1024 * 1024
 """How much of the end of a CI log a driver returns."""
 
 
@@ -64,6 +65,9 @@ class ForgeDriver(Protocol):
     def add_label(self, item: Issue | PullRequest, name: str) -> None:
         """Put a label on an issue or a pull request. Call `create_label` first."""
 
+    def remove_label(self, item: Issue | PullRequest, name: str) -> None:
+        """Take a label off an issue or a pull request, if it has it."""
+
     # --- issues ----------------------------------------------------------------------------------
 
     def list_issues(self, label: str) -> list[Issue]:
@@ -81,6 +85,9 @@ class ForgeDriver(Protocol):
 
     def get_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
         """Return who last applied `label`, or None if the forge has no record of it."""
+
+    def find_reopening_ms(self, issue: Issue) -> int:
+        """Return when `issue` was last reopened; 0 if never, or if the forge does not tell."""
 
     def list_comments(self, item: Issue | PullRequest) -> list[Comment]:
         """Return everyone's comments, oldest first, without the forge's own notes."""
@@ -108,7 +115,8 @@ class ForgeDriver(Protocol):
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
         """Return the pull requests of `branch` into `base` in any state, lowest number first.
 
-        Those from forks are left out. This can be slow, so an idle poll must not call it.
+        An empty `base` matches any. Those from forks are left out. This can be slow, so an idle
+        poll must not call it.
         """
 
     def create_pull_request(
@@ -127,8 +135,11 @@ class ForgeDriver(Protocol):
     def close_pull_request(self, pull: PullRequest) -> None:
         """Close a pull request without merging it."""
 
-    def list_reviews(self, pull: PullRequest) -> list[Review]:
-        """Return everyone's reviews, oldest first."""
+    def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
+        """Return everyone's reviews, oldest first. Those of the `trusted` logins are official."""
+
+    def request_review(self, pull: PullRequest, logins: Sequence[str]) -> None:
+        """Ask users who have reviewed `pull` to review it again."""
 
     # --- CI --------------------------------------------------------------------------------------
 

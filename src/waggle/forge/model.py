@@ -126,6 +126,7 @@ class PullRequest(Model, frozen=True, kw_only=True):
     is_from_fork: bool = False
     merge_commit: str = ""
     """The commit on the base branch, once the pull request is merged."""
+    merged_ms: int = 0
     labels: tuple[str, ...] = ()
     updated_ms: int = 0
 
@@ -139,6 +140,9 @@ class CiCheck(Model, frozen=True, kw_only=True):
     url: str = ""
     log_id: str = ""
     """The driver's handle for the job's log, or "" if the forge has no log."""
+    needs_person: bool = False
+    """Whether it stays pending until a person acts, like an approval gate or a job behind one."""
+    is_cancelled: bool = False
 
 
 class CommitStatus(Model, frozen=True, kw_only=True):
@@ -160,16 +164,27 @@ class ReviewComment(Model, frozen=True, kw_only=True):
     body: str
     path: str = ""
     line: int | None = None
+    """The last line that it is about."""
+    start_line: int | None = None
+    """The first line, if there are several."""
+    side: Literal["new", "old"] = "new"
+    """Whether the lines are those of the changed file, or of the file before the change."""
+    id: str = ""
+    is_resolved: bool = False
 
 
 class Review(Model, frozen=True, kw_only=True):
-    """A submitted review that has not been dismissed."""
+    """A submitted review that has not been dismissed.
+
+    A single comment on a line, and a reply in a thread, are reviews in the state `commented`.
+    """
 
     id: str
     author: str
     state: Literal["approved", "changes_requested", "commented"]
     body: str = ""
     is_official: bool = True
-    """Whether the author has write access. Anyone may review a public repository."""
+    """Whether the author has write access or is trusted. Anyone may review a public repository."""
     comments: tuple[ReviewComment, ...] = ()
-    """The comments on files. They are only loaded for official reviews that request changes."""
+    """The comments on files. They are only loaded for official reviews."""
+    created_ms: int = 0

@@ -53,6 +53,8 @@ class ForgeTask(TaskAdd, frozen=True, kw_only=True, omit_defaults=True):
     """The forge's id of the event that approved it. Stored under a name that sorts after `at`."""
     hold: Reason = ""
     """Why the task must not start, or empty if it may."""
+    generation: Annotated[int, Meta(ge=0, le=9999)] = 0
+    """How many finished tasks its issue had before it was reopened."""
 
 
 class ForgeLink(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -6,7 +6,7 @@ it does not say whether anyone did if `shows_edits` is cleared.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
@@ -53,6 +53,8 @@ class ForgeState:
     reviews: dict[int, list[Review]] = field(default_factory=dict)
     checks: dict[str, dict[str, CiCheck]] = field(default_factory=dict)
     logs: dict[str, str] = field(default_factory=dict)
+    reopened_ms: dict[int, int] = field(default_factory=dict)
+    requested_reviewers: dict[int, list[str]] = field(default_factory=dict)
 
 
 def make_error(failure: ForgeFailure) -> ForgeError:
@@ -146,6 +148,7 @@ class MemoryForge:
 
     def reopen_issue(self, number: int) -> None:
         self.update(number, is_open=True)
+        self.state.reopened_ms[number] = self.state.now_ms
 
     def delete_issue(self, number: int) -> None:
         del self.state.issues[number]
@@ -224,13 +227,36 @@ class MemoryForge:
     ) -> None:
         self.list_current_pulls()
         self.update(number)
-        is_official = author in self.state.writers
+        now_ms = self.state.now_ms
         review = Review(
-            id=str(self.state.now_ms), author=author, state=state, body=body,
-            is_official=is_official,
-            comments=tuple(comments) if is_official and state == "changes_requested" else (),
+            id=str(now_ms), author=author, state=state, body=body, created_ms=now_ms,
+            comments=tuple(replace(item, id=str(self.tick())) for item in comments),
         )  # fmt: skip
         self.state.reviews.setdefault(number, []).append(review)
+        if author in self.list_requested_reviewers(number):
+            self.state.requested_reviewers[number].remove(author)
+
+    def reply_to_review_comment(
+        self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
+    ) -> None:
+        comments = (item for review in self.state.reviews[number] for item in review.comments)
+        reply = replace(next(item for item in comments if item.id == comment_id), body=body)
+        self.submit_review(number, "commented", author=author, comments=[reply])
+
+    def resolve_review_comment(self, number: int, comment_id: str) -> None:
+        def resolve(comment: ReviewComment) -> ReviewComment:
+            return replace(comment, is_resolved=True) if comment.id == comment_id else comment
+
+        self.state.reviews[number] = [
+            replace(review, comments=tuple(map(resolve, review.comments)))
+            for review in self.state.reviews[number]
+        ]
+
+    def list_requested_reviewers(self, number: int) -> list[str]:
+        return list(self.state.requested_reviewers.get(number, ()))
+
+    def change_base(self, number: int, base: str) -> None:
+        self.update(number, base=base)
 
     def report_check(
         self, commit: str, name: str, state: CheckState, *, description: str = "", log: str = ""
@@ -244,7 +270,7 @@ class MemoryForge:
         self.list_current_pulls()
         pull = self.state.pulls[number]
         commit = self.repository.merge(pull.base, pull.head, pull.title, squash=True)
-        self.update(number, state="merged", merge_commit=commit)
+        self.update(number, state="merged", merge_commit=commit, merged_ms=self.tick())
         for issue in self.state.issues:
             if f"Closes #{issue}" in map(str.strip, pull.body.replace(".", "").splitlines()):
                 self.close_issue(issue)
@@ -325,6 +351,13 @@ class MemoryDriver:
         self._authorize(is_write=True)
         self._forge.label_issue(item.number, name, actor=self._login)
 
+    def remove_label(self, item: Issue | PullRequest, name: str) -> None:
+        self._authorize(is_write=True)
+        self._forge.unlabel_issue(item.number, name)
+
+    def find_reopening_ms(self, issue: Issue) -> int:
+        return self._authorize().reopened_ms.get(issue.number, 0)
+
     def list_issues(self, label: str) -> list[Issue]:
         state = self._authorize()
         if label not in state.labels:
@@ -380,7 +413,7 @@ class MemoryDriver:
         return state.pulls.get(number)
 
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
-        return self._select_pulls(lambda pull: (pull.branch, pull.base) == (branch, base))
+        return self._select_pulls(lambda pull: pull.branch == branch and base in {"", pull.base})
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool
@@ -410,8 +443,18 @@ class MemoryDriver:
         self._authorize(is_write=True)
         self._forge.close_pull_request(pull.number)
 
-    def list_reviews(self, pull: PullRequest) -> list[Review]:
-        return list(self._authorize().reviews.get(pull.number, ()))
+    def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
+        state = self._authorize()
+        return [
+            review
+            if review.author in {*state.writers, *trusted}
+            else replace(review, is_official=False, comments=())
+            for review in state.reviews.get(pull.number, ())
+        ]
+
+    def request_review(self, pull: PullRequest, logins: Sequence[str]) -> None:
+        requested = self._authorize(is_write=True).requested_reviewers.setdefault(pull.number, [])
+        requested += [login for login in logins if login not in requested]
 
     def list_checks(self, pull: PullRequest) -> list[CiCheck]:
         checks = self._authorize().checks.get(pull.head, {})
