@@ -100,6 +100,12 @@ class IssueFacts(Struct, frozen=True, kw_only=True):
     """All tasks from issues. A dependency on any other task was added by hand, and is kept."""
 
 
+def has_label(issue: Issue | None, label: str) -> bool:
+    """Return whether `issue` is open and has `label`."""
+    names = issue.labels if issue is not None and issue.is_open else ()
+    return label.casefold() in map(str.casefold, names)
+
+
 def format_subject(number: int) -> str:
     """Return the subject of the actions that concern an issue."""
     return f"issue #{number}"

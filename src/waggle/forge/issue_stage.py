@@ -20,6 +20,7 @@ from waggle.forge.issue_facts import (
     TextRefusal,
     WantedIssue,
     format_subject,
+    has_label,
 )
 from waggle.forge.issue_plan import is_followed, plan_issue_changes, will_have_task
 from waggle.forge.issue_text import (
@@ -137,7 +138,9 @@ class _IssueObserver:
         active = [number for number, task in self._tasks.items() if task.status == "active"]
         for number in active:
             self._run_for_issue(number, self._get_issue)
-        pending = [number for number, issue in self._issues.items() if self._is_labelled(issue)]
+        pending = [
+            number for number, issue in self._issues.items() if has_label(issue, self._label)
+        ]
         for number in pending:  # it grows as sub-issues are found
             self._run_for_issue(number, partial(self._observe_wanted, pending=pending))
         is_complete = not self.failures
@@ -170,11 +173,6 @@ class _IssueObserver:
             self._issues[number] = self._driver.get_issue(number)
         return self._issues[number]
 
-    def _is_labelled(self, issue: Issue | None) -> bool:
-        if issue is None or not issue.is_open:
-            return False
-        return self._label.casefold() in map(str.casefold, issue.labels)
-
     # --- issues that should have a task ----------------------------------------------------------
 
     def _observe_wanted(self, number: int, pending: list[int]) -> None:
@@ -203,7 +201,9 @@ class _IssueObserver:
 
     def _judge_text(self, issue: Issue, task: IssueTask | None, *, is_current: bool) -> WantedIssue:
         event = (
-            self._driver.get_label_event(issue, self._label) if self._is_labelled(issue) else None
+            self._driver.get_label_event(issue, self._label)
+            if has_label(issue, self._label)
+            else None
         )
         people = [issue.author, *([event.actor, *event.editors] if event else [])]
         writers = {login for login in people if self._round.can_write(login)}

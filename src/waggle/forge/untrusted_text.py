@@ -3,31 +3,68 @@
 from __future__ import annotations
 
 import re
+from hashlib import blake2b
+from typing import Any
+
+from markdown_it import MarkdownIt
+from markdown_it.common.utils import escapeHtml
 
 from waggle.utils.markdown import escape_markdown
 from waggle.utils.text import ELLIPSIS, remove_invisible
 
-_HTML_COMMENT = re.compile(r"<!--.*?(-->|\Z)", re.DOTALL)
-_COMMENT_DEFINITION = re.compile(
-    r"^[ >]{0,8}\[[^\]\n]{1,999}\]:[ \t]*(?:#|<>)"
-    r"(?:\s{1,80}(?:\([^()]*\)|\"[^\"]*\"|'[^']*'))?[ \t]*$",
-    re.MULTILINE,
-)
-"""A link definition that leads nowhere, such as `[//]: # (text)`, is Markdown's own comment."""
+_MARKDOWN = MarkdownIt("commonmark").enable("table")
+_DELIMITER = re.compile(r"(<!--)(-?>)?|(-->)")
+"""The start of an HTML comment, an empty comment, or the end of one."""
+_HTML_COMMENT = re.compile(r"<!--(?:(-?>|.*?-->)|.*)", re.DOTALL)
+_COMMAND = re.compile(r"(?!\s*>)(?:[^`]|`[^`]*`)*?(?<!\S)/waggle(?![\w/-]|\.\w)", re.IGNORECASE)
 _UNCLOSED_NOTICE = "[waggle removed the rest of this text, which follows an unclosed HTML comment.]"
 
 
 def clean_text(text: str) -> str:
-    """Return `text` without the comments and characters that a reader on the forge cannot see.
-
-    Comments are removed from code blocks too. Forges disagree about where a code block ends, and a
-    wrong guess would let hidden text through.
-    """
+    """Return Markdown without the comments, link definitions and characters that nobody sees."""
     text = re.sub(r"\r\n?", "\n", text)
-    # Comments go first, because removing a character could create an earlier end for one.
-    text = _HTML_COMMENT.sub(lambda comment: "" if comment[1] else _UNCLOSED_NOTICE, text)
-    text = _COMMENT_DEFINITION.sub("", remove_invisible(text))
-    return text.replace("<!--", "<! --").strip()
+    # Markup goes first, because removing a character could create an earlier end for a comment.
+    return remove_invisible(
+        _remove_markup(text) if "<!--" in text or "]:" in text else text
+    ).strip()
+
+
+def _remove_markup(text: str) -> str:
+    """Remove HTML comments and unused link definitions from `text`, which has no carriage return.
+
+    The parser gives no positions within a line, so each delimiter gets a tag with its offset before
+    the text is rendered. A delimiter is plain text only if its tag appears escaped in the result.
+    """
+    nonce = blake2b(text.encode(errors="replace"), digest_size=8).hexdigest()  # `text` lacks it
+    tagged = _DELIMITER.sub(
+        lambda mark: f"{mark[1] or ''}{nonce}{mark.start()}x{'-->' if mark[2] or mark[3] else ''}",
+        text,
+    )
+    parsed: dict[str, Any] = {}
+    html = _MARKDOWN.render(tagged, parsed)
+    starts = re.findall(rf"&lt;!--{nonce}(\d+)x", re.sub(r"<[^<>]*>", "", html))
+    offsets = set(map(int, starts + re.findall(rf"{nonce}(\d+)x--&gt;", html)))
+    lines = _DELIMITER.sub(
+        lambda mark: mark[0].replace("-", "\r") if mark.start() in offsets else mark[0], text
+    ).split("\n")
+    urls = set(re.findall(r' (?:href|src)="([^"#][^"]*)"', html))
+    references = parsed.get("references", {}).values()
+    unused = [item for item in references if escapeHtml(item["href"]) not in urls]
+    for start, end in (item["map"] for item in (*unused, *parsed.get("duplicate_refs", ()))):
+        lines[start:end] = [""] * (end - start)
+    text = _HTML_COMMENT.sub(lambda found: "" if found[1] else _UNCLOSED_NOTICE, "\n".join(lines))
+    return text.replace("\r", "-")
+
+
+def has_command(text: str) -> bool:
+    """Return whether cleaned `text` has the word `/waggle` outside quotes and code."""
+    if "/waggle" not in text.lower():
+        return False
+    blocks = (item.map for item in _MARKDOWN.parse(text) if item.type in {"fence", "code_block"})
+    code = {number for lines in blocks if lines for number in range(*lines)}
+    return any(
+        _COMMAND.match(line) and number not in code for number, line in enumerate(text.split("\n"))
+    )
 
 
 def format_quote(text: str, chars_max: int) -> str:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
+from markdown_it import MarkdownIt
 
-from waggle.forge.untrusted_text import clean_text, format_quote
+from waggle.forge.untrusted_text import clean_text, format_quote, has_command
 
 FRAGMENTS = st.lists(
     st.sampled_from(
@@ -26,8 +27,17 @@ FRAGMENTS = st.lists(
     [
         ("a<!-- x\ny -->b<!---->c", "abc"),
         ("a<!-- x -\u200b-> still hidden -->b", "ab"),
-        ("a\n[//]: # (hidden)\n[x]: <> 'hidden'\nb", "a\n\n\nb"),
-        ("[docs]: https://example.com", "[docs]: https://example.com"),
+        ("a\n\n[//]: # (hidden)\n[x]: <>\n  'hidden'\nb", "a\n\n\n\n\nb"),
+        ("[a]\n\n[a]: /used\n[a]: /hidden\n[b]: /hidden", "[a]\n\n[a]: /used"),
+        ("`<!--` a <!-- hidden --> `-->`", "`<!--` a  `-->`"),
+        ("a <!-- `hidden` ---> b <!--> c", "a  b  c"),
+        ("\\`<!-- hidden -->`", "\\``"),
+        ("<div>\n```\n<!-- hidden -->\n```", "<div>\n```\n\n```"),
+        ("- ```\n<!-- hidden -->", "- ```"),
+        ("```<!-- hidden -->\na\n```", "```\na\n```"),
+        ("a|b\n-|-\n`a|<!-- hidden -->`", "a|b\n-|-\n`a|`"),
+        ("<div><!--\n\n`-->` hidden\n\n<p>-->a", "<div>a"),
+        (">" * 30 + "a<!-- hidden -->", ">" * 30 + "a"),
         ("a\U000e0041\U000e0042\u202e\u2060\x1b\u3164b", "ab"),
         ("if a:\r\n\tb\u00a0c", "if a:\n\tb c"),
         ("👩\u200d💻 می\u200cروم ❤\ufe0f", "👩\u200d💻 می\u200cروم ❤\ufe0f"),
@@ -37,17 +47,52 @@ def test_clean_text(text: str, cleaned: str) -> None:
     assert clean_text(text) == cleaned
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Escape `<!--` in titles.\n\nThen add a test.",
+        "``a`<!-- b -->`` and \\<!-- c -->",
+        "```html\n<!-- a -->\n[//]: # (b)\n<!--\n```\nc",
+        "> 1. ~~~\n>    <!-- a -->\n>    ~~~",
+        "a\n\n    <!-- b -->",
+        "An unclosed <!-- in a paragraph\n\nends there --> too.",
+        "a\n[//]: # (a definition cannot interrupt a paragraph)",
+        "[docs] ![shot]\n\n[docs]: https://example.com/?a&b\n[shot]: /ü.png",
+    ],
+)
+def test_visible_text_is_kept(text: str) -> None:
+    assert clean_text(text) == text
+
+
 def test_unclosed_comment_is_removed_with_a_notice() -> None:
-    assert re.fullmatch(r"a \[waggle removed the rest .*\]", clean_text("a <!-- hidden"))
+    assert re.fullmatch(r"a\n\[waggle removed the rest .*\]", clean_text("a\n<!-- b\n\nhidden"))
 
 
-@given(FRAGMENTS)
-def test_cleaned_text_is_visible_and_stays_as_it_is(text: str) -> None:
+@given(st.lists(FRAGMENTS, max_size=5))
+def test_words_stay_exactly_if_a_reader_sees_them(parts: list[str]) -> None:
+    text = "".join(f"{part} word{index} " for index, part in enumerate(parts))
+    # A tag or a declaration hides text too, but only comments are removed.
+    assume("<!" not in text.replace("<!--", "") and "--->" not in text)
+    page = MarkdownIt("commonmark").render(text)
+    shown = re.sub(r"(?s)<!--(?:-?>|.*?-->|.*)", "", page)
     cleaned = clean_text(text)
+    assert re.findall(r"word\d", cleaned) == re.findall(r"word\d", shown)
     assert cleaned.isascii()
     assert cleaned.replace("\n", "").isprintable()
-    assert "<!--" not in cleaned
-    assert clean_text(cleaned) == cleaned
+
+
+@pytest.mark.parametrize(
+    "text", ["`a` is fine, /waggle b", "Close.\n/Waggle: round up", "> a\n/waggle b"]
+)
+def test_command(text: str) -> None:
+    assert has_command(text)
+
+
+@pytest.mark.parametrize(
+    "text", ["Use `a /waggle b`", "> /waggle a", "`/waggle`", "```\n/waggle a\n```", "/waggle/next"]
+)
+def test_mention_of_the_command_is_none(text: str) -> None:
+    assert not has_command(text)
 
 
 @given(FRAGMENTS)
