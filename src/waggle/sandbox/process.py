@@ -182,6 +182,11 @@ def _terminate_process_tree(pid: int) -> None:
                     process.terminate()
 
 
+def has_succeeded_by_itself(process: asyncio.subprocess.Process) -> bool:
+    """Return whether `process` has exited with 0 without being asked to stop."""
+    return process.returncode == 0 and process not in _stopped_processes
+
+
 async def wait_for_process(
     process: asyncio.subprocess.Process, timeout_s: float | None, pid_file: str, log_path: str
 ) -> ProcessEnd:

@@ -46,6 +46,15 @@ class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The candidate that it is to rebase, because it conflicts with the integration branch."""
 
 
+class FinishedWork(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What an agent had submitted when its worker stopped, so that any worker can judge it."""
+
+    checkpoint: Oid
+    text_hash: TextHash
+    message: Annotated[str, Meta(max_length=4096)] | None = None
+    flags: tuple[Annotated[str, Meta(max_length=1024)], ...] = ()
+
+
 class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """How a run ended."""
 
@@ -70,6 +79,7 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The client's own id for the conversation."""
     text_hash: TextHash | None = None
     """The hash of the task's text as its agent last saw it."""
+    finished: FinishedWork | None = None
 
 
 class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -93,8 +103,11 @@ class RunPhase(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
     slot: Annotated[int, Meta(ge=1, le=9999)]
-    phase: Literal[WorkPhase, "over"]
-    """`over` follows the tests of a race, which run after the run's end is recorded."""
+    phase: Literal[WorkPhase, "over", "alive"]
+    """`over` follows the tests of a race, which run after the run's end is recorded.
+
+    `alive` is a race's heartbeat: the run is still in its last phase.
+    """
 
 
 class Run(Struct, frozen=True, kw_only=True):
@@ -138,7 +151,7 @@ class RunFold:
     """The fold of runs: the first plan and the latest end and usage of each run."""
 
     name = "runs"
-    version = 5
+    version = 6
     kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
@@ -147,7 +160,7 @@ CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
 CREATE INDEX run_plan_race ON run_plan(task) WHERE stood_on IS NULL;
 CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL, exit INTEGER,
   duration_ms INTEGER NOT NULL, candidate TEXT, note TEXT NOT NULL, until INTEGER, tokens INTEGER,
-  cost_microusd INTEGER, model TEXT, session TEXT, at INTEGER NOT NULL,
+  cost_microusd INTEGER, model TEXT, session TEXT, finished TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
 CREATE INDEX run_end_paused ON run_end(status) WHERE status = 'paused';
 CREATE TABLE run_phase(task TEXT, replica TEXT, slot INTEGER, phase TEXT, at INTEGER NOT NULL,
@@ -180,7 +193,8 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
                     _UPSERT_END,
                     (body.task, entry.replica, body.slot, body.status, body.exit,
                      body.duration_ms, body.candidate, body.note, body.until, body.tokens,
-                     body.cost_microusd, body.model, body.session, entry.at),
+                     body.cost_microusd, body.model, body.session,
+                     body.finished and msgspec.json.encode(body.finished).decode(), entry.at),
                 )  # fmt: skip
             elif isinstance(body, RunPhase):
                 row = body.task, entry.replica, body.slot, body.phase, entry.at
@@ -200,7 +214,8 @@ _UPSERT_PLAN = """INSERT INTO run_plan VALUES(?,?,?,?,?,?,?,?,?,?,?)
 _UPSERT_END = build_upsert_sql(
     "run_end",
     "task, replica, slot",
-    "status, exit, duration_ms, candidate, note, until, tokens, cost_microusd, model, session, at",
+    "status, exit, duration_ms, candidate, note, until, tokens, cost_microusd, model, session, "
+    "finished, at",
 )
 _UPSERT_USAGE = build_upsert_sql(
     "run_usage", "task, replica, slot", "tokens, cost_microusd, unpriced_tokens, at"
@@ -309,6 +324,16 @@ class PlannedRun(Struct, frozen=True):
 _decode_ids = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
+def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str, FinishedWork]]:
+    """Return the device, the agent's command and the work of each run that awaits its tests."""
+    rows = db.execute(
+        "SELECT replica, command, finished FROM run_end e JOIN run_plan USING (task, replica, slot)"
+        " WHERE task = ? AND finished IS NOT NULL ORDER BY e.at",
+        (task,),
+    )
+    return [(*row[:2], msgspec.json.decode(row[2], type=FinishedWork)) for row in rows]
+
+
 def has_paused_run(db: sqlite3.Connection) -> bool:
     """Return whether any run has ever ended with its agent paused."""
     return db.execute("SELECT 1 FROM run_end WHERE status = 'paused'").fetchone() is not None
@@ -343,6 +368,8 @@ class OpenRun(Struct, frozen=True):
     started_at: int
     tokens: int | None
     cost_microusd: int | None
+    seen_at: int
+    """When it last reported that it was running."""
 
 
 def list_open_runs(db: sqlite3.Connection, since_ms: int, task: str | None) -> list[OpenRun]:
@@ -351,13 +378,14 @@ def list_open_runs(db: sqlite3.Connection, since_ms: int, task: str | None) -> l
         """SELECT task, replica, slot, p.name, p.stood_on IS NULL, h.phase, h.at,
           CASE h.phase WHEN 'setup' THEN h.at ELSE coalesce((SELECT at FROM run_phase WHERE
             (task, replica, slot, phase) = (h.task, h.replica, h.slot, 'agent')), h.at) END,
-          u.tokens, u.cost_microusd
+          u.tokens, u.cost_microusd, (SELECT max(at) FROM run_phase
+            WHERE (task, replica, slot) = (h.task, h.replica, h.slot))
         FROM run_phase h JOIN run_plan p USING (task, replica, slot)
         LEFT JOIN run_end e USING (task, replica, slot)
         LEFT JOIN run_usage u USING (task, replica, slot)
         WHERE h.at >= ?1 AND (?2 IS NULL OR task = ?2) AND h.phase <> 'over'
           AND h.at > coalesce(e.at, 0) AND h.at = (SELECT max(at) FROM run_phase
-            WHERE (task, replica, slot) = (h.task, h.replica, h.slot))
+            WHERE (task, replica, slot) = (h.task, h.replica, h.slot) AND phase <> 'alive')
         ORDER BY p.at, replica, slot""",
         (make_timestamp(since_ms), task),
     )

@@ -3,34 +3,42 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import signal
 from pathlib import Path
 
+import psutil
 import pytest
-from tests.support.race.workspace import InProcessWorkspace
+from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
 
 from waggle.agents.runs.checkpointer import Checkpointer
-from waggle.workqueue.workers import task_runner
+from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.delivery import Delivery
 
 
 @pytest.mark.parametrize(
-    ("step", "window_s", "agent_runs"),
+    ("step", "signals_children", "agent_runs"),
     [
-        pytest.param((Delivery, "publish"), 1e6, 1, id="while testing"),
-        pytest.param((Checkpointer, "save_final"), -1.0, 1, id="while saving"),
-        pytest.param((Checkpointer, "save_final"), 1e6, 2, id="by the signal that ended the agent"),
+        pytest.param((Delivery, "publish"), False, 1, id="while testing"),
+        pytest.param((Checkpointer, "save_final"), False, 1, id="while saving"),
+        pytest.param(
+            (Checkpointer, "save_final"), True, 2, id="by the signal that ended the agent"
+        ),
     ],
 )
 def test_next_worker_judges_finished_work_whichever_agents_it_has(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capfd: pytest.CaptureFixture[str],
+    *,
     step: tuple[type, str],
-    window_s: float,
+    signals_children: bool,
     agent_runs: int,
 ) -> None:
     async def stop_worker(*_: object) -> None:
+        for child in psutil.Process().children() if signals_children else ():
+            if child.name() == "cat":
+                child.terminate()
         signal.raise_signal(signal.SIGTERM)
         await asyncio.Event().wait()
 
@@ -40,10 +48,44 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
     project.json("task", "add", "Add a note")
     with monkeypatch.context() as patch:
         patch.setattr(*step, stop_worker)
-        patch.setattr(task_runner, "SAME_SIGNAL_WINDOW_S", window_s)
+        if signals_children:  # however slow the machine is
+            patch.setattr(finished_runs, "SAME_SIGNAL_WINDOW_S", 60.0)
         project.waggle("work", "--agent", project.write_agent("one", script), "--test", "true")
     assert not project.entries("candidate.publish")
     project.waggle("work", "--agent", project.write_agent("two", script), "--test", "true")
     assert project.count_marks("ran") == agent_runs
     assert project.git("show", "waggle/next:note.md") == "x"
     project.close()
+
+
+def test_another_device_judges_finished_work_without_an_agent(tmp_path: Path) -> None:
+    with contextlib.closing(Workspace(tmp_path)) as workspace:
+        hand_over_finished_work(workspace)
+
+
+def hand_over_finished_work(workspace: Workspace) -> None:
+    remote, clone = workspace.directory / "hub.git", workspace.directory / "other"
+    wait = workspace.mark_script("testing") + workspace.wait_script("go")
+    workspace.commit({"wait.py": f"import calc, os\nif os.path.exists('note.md'): exec({wait!r})"})
+    workspace.git("clone", "-q", "--bare", ".", str(remote))
+    workspace.git("remote", "add", "origin", str(remote))
+    workspace.git("clone", "-q", str(remote), str(clone))
+    workspace.json("init")
+    workspace.json("task", "add", "Add a note")
+    script = f"{workspace.mark_script('ran')}open('note.md', 'w').write('x')"
+    test = TEST.replace("tests/calc_exam.py", "wait.py")
+    work = ("work", "--agent", workspace.write_agent("one", script), "--test", test)
+    worker = workspace.start(*work)
+    worker.wait_for_event("checking")
+    wait_until(lambda: workspace.count_marks("testing") > 0, "the candidate's tests")
+    worker.process.terminate()
+    worker.finish()
+    workspace.unblock("go")
+    with workspace.space() as space:
+        first = space.replica
+    workspace.json("init", cwd=clone)
+    workspace.json("sync", cwd=clone)
+    workspace.json("members", "trust", first, "--operator", "--reason", "mine", cwd=clone)
+    workspace.waggle(*work, cwd=clone)
+    assert workspace.count_marks("ran") == 1
+    assert workspace.git("-C", str(clone), "show", "waggle/next:note.md") == "x"

@@ -40,6 +40,40 @@ def test_conversation_gets_each_message_and_edit_once_across_a_kill(workspace: W
     assert any("keep the parser" in passage["text"] for passage in passages)
 
 
+def test_race_takes_an_edit_from_another_device_and_revises_a_finished_candidate(
+    workspace: Workspace,
+) -> None:
+    remote, clone = workspace.directory / "hub.git", workspace.directory / "other"
+    workspace.git("clone", "-q", "--bare", ".", str(remote))
+    workspace.git("remote", "add", "origin", str(remote))
+    workspace.git("clone", "-q", str(remote), str(clone))
+    for directory in (clone, None):
+        workspace.json("init", cwd=directory)
+        workspace.json("task", "add", f"a task in {directory}", cwd=directory)
+        workspace.json("sync", cwd=directory)
+    other = workspace.json("status", cwd=clone)["replica"]
+    workspace.json("members", "trust", other, "--operator", "--reason", "mine")
+    write = "open('note.md', 'w').write('x')\n"
+    quick = workspace.write_agent("quick", write)
+    wait = f"import sys\nif 'teal' not in sys.stdin.read(): exec({workspace.wait_script('no')!r})"
+    race = workspace.start(
+        "race", "use crimson", "--agent", quick, "--agent", workspace.write_agent("slow", wait)
+    )
+    task = race.wait_for_event("ended")["task"]
+    wait_until(
+        lambda: (
+            workspace.json("sync", cwd=clone) and workspace.json("status", cwd=clone)["running"]
+        ),
+        "the race's sync",
+    )
+    assert "last seen" in workspace.waggle("status", cwd=clone).out
+    workspace.json("task", "edit", task, "--prompt", "use teal", cwd=clone)
+    workspace.json("sync", cwd=clone)
+    result = race.finish().result
+    assert [run["status"] for run in result["runs"]] == ["done", "empty", "done"]
+    assert result["winner"]["id"] == result["runs"][2]["candidate"]
+
+
 def test_plain_command_restarts_with_its_task_the_message_and_its_files(
     workspace: Workspace,
 ) -> None:

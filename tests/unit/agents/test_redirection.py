@@ -12,8 +12,24 @@ from waggle.agents.runs.steering import Steering
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import list_runs
+from waggle.state.steering import AgentMessage
 from waggle.state.task_entries import TaskAdd, TaskEdit
 from waggle.state.tasks import find_task
+
+
+def test_message_is_marked_if_a_kill_may_have_repeated_it(space: LocalSpace) -> None:
+    me = Agent(name="me")
+    task = space.append(Draft(body=TaskAdd(title="paint")), me).id
+    space.append(Draft(body=build_next_run_plan(space, task, "true")), me)
+    (run,) = list_runs(space.refresh_view(), task, space.replica)
+    os.makedirs(space.get_run_path(task))
+    space.append(Draft(body=AgentMessage(task=task, text="add a coat")), me)
+    for is_repeat in (False, True):
+        steering = Steering(space, find_task(space.refresh_view(), task), run, me, None)
+        briefing = steering.build_briefing("paint")
+        assert "add a coat" in briefing.news
+        assert ("do not act on it twice" in briefing.news) == is_repeat
+        steering.record_offer(briefing, space.get_run_path(task, "log"))
 
 
 def test_edit_from_an_untrusted_device_does_not_reach_the_agent(

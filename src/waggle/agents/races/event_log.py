@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Iterator
+from typing import Literal
 
 import msgspec
 
@@ -69,12 +70,12 @@ def wrap_with_event_log(
     return log_and_forward
 
 
-def close_phases(space: LocalSpace, task: str) -> None:
-    """Tell other devices that this one's race on `task` has ended, even if its runs have not."""
+def record_race_state(space: LocalSpace, task: str, state: Literal["alive", "over"]) -> None:
+    """Tell other devices that this one's race on `task` still runs, or that it has ended."""
     with contextlib.suppress(WaggleError):  # this must not hide why the race ended
         for run in list_open_runs(space.refresh_view(), 0, task):
             if run.replica == space.replica and run.is_race:
-                body = RunPhase(task=task, slot=run.slot, phase="over")
+                body = RunPhase(task=task, slot=run.slot, phase=state)
                 space.append(Draft(body=body), Agent(name=run.name))
 
 

@@ -37,7 +37,7 @@ from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
 from waggle.space import LocalSpace
 from waggle.state.runs import Run
-from waggle.state.tasks import Task
+from waggle.state.tasks import Task, find_task
 from waggle.testrunner import baselines, differential, runner
 from waggle.testrunner.baseline_check import check_baseline
 from waggle.testrunner.cross_tests import DistinguishingTest
@@ -160,9 +160,12 @@ class Race:
         finished = asyncio.Event()
         login_task = asyncio.create_task(self._logins.sync_periodically(finished))
         try:
-            async with asyncio.TaskGroup() as self._group:
-                for run in select_runs(self.space, self.task, self.only_slots):
-                    self._schedule_run(run)
+            runs = select_runs(self.space, self.task, self.only_slots)
+            while runs:
+                async with asyncio.TaskGroup() as self._group:
+                    for run in runs:
+                        self._schedule_run(run)
+                runs = [] if self.only_slots else self._plan_revisions()
             await self._baseline_task
             await self._compare_candidates()
         finally:
@@ -239,6 +242,15 @@ class Race:
             )
 
     # --- Runs ------------------------------------------------------------------------------------
+
+    def _plan_revisions(self) -> list[Run]:
+        """Plan and announce a revision of each candidate that an edit or a message has outdated."""
+        edited = find_task(self.space.refresh_view(), self.task.id)
+        slots = feedback.plan_outdated_revisions(self.space, edited)
+        runs = select_runs(self.space, self.task, slots) if slots else []
+        for run in runs:
+            self._emit("planned", run)
+        return runs
 
     def _schedule_run(self, run: Run) -> None:
         job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)

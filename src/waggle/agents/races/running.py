@@ -17,6 +17,8 @@ from waggle.utils.text import format_duration
 
 PHASE_MS_MAX = 24 * 3600 * 1000
 """A run whose phase began longer ago is not looked at, so that history costs no time."""
+RACE_SILENCE_MS_MAX = 15 * 60 * 1000
+"""Another device's race that has been silent for longer is not listed. It may have been killed."""
 PHASE_LABELS = {
     "setup": "in setup",
     "agent": "working",
@@ -39,6 +41,8 @@ class RunningAgent(Model, frozen=True, kw_only=True):
     started_ms: int
     """When the agent started, or else its setup, in milliseconds since the epoch."""
     elapsed_ms: int
+    unobserved_ms: int = 0
+    """How long ago another device reported this. The attempt may have ended since."""
     last_action: str = ""
     """What the agent printed or did last. It is untrusted, and known only on its device."""
     tokens: int | None = None
@@ -49,7 +53,8 @@ class RunningAgent(Model, frozen=True, kw_only=True):
 def list_running_agents(space: LocalSpace, task: str | None = None) -> list[RunningAgent]:
     """Return the attempts in progress on `task` or on all tasks, oldest first.
 
-    Another device's attempt is listed as of the last sync, until it ends or its claim expires.
+    Another device's attempt is listed as of the last sync, until it ends, its claim expires or
+    its race falls silent.
     """
     db, now_ms = space.refresh_view(), space.runtime.now_ms()
     running = []
@@ -57,7 +62,9 @@ def list_running_agents(space: LocalSpace, task: str | None = None) -> list[Runn
         is_local = run.replica == space.replica
         logged = read_events(space, run.task) if is_local else ()
         events = [event for event in logged if event.slot == run.slot]
-        if not _is_alive(space, run, events):
+        unobserved_ms = 0 if is_local else max(0, now_ms - timestamp_to_millis(run.seen_at))
+        is_silent = run.is_race and unobserved_ms > RACE_SILENCE_MS_MAX
+        if is_silent or not _is_alive(space, run, events):
             continue
         action = next((event for event in reversed(events) if event.event == "doing"), None)
         started_ms = timestamp_to_millis(run.started_at)
@@ -72,6 +79,7 @@ def list_running_agents(space: LocalSpace, task: str | None = None) -> list[Runn
                 phase=run.phase,
                 started_ms=started_ms,
                 elapsed_ms=max(0, now_ms - started_ms),
+                unobserved_ms=unobserved_ms,
                 last_action=(action and run.phase == "agent" and action.message) or "",
                 tokens=(action and action.tokens) or run.tokens,
                 cost_microusd=(action and action.cost_microusd) or run.cost_microusd,
@@ -107,10 +115,12 @@ def format_usage(tokens: int | None, cost_microusd: int | None) -> str:
 
 def format_running_details(item: RunningAgent) -> str:
     """Return the agent, its device unless that is this one, its phase, time and cost."""
+    phase, elapsed = PHASE_LABELS[item.phase], format_duration(item.elapsed_ms / 1000)
+    age = format_duration(item.unobserved_ms / 1000)
     details = (
         item.agent if item.is_local else f"{item.agent} on device {item.replica[:DEVICE_CHARS]}",
-        PHASE_LABELS[item.phase],
-        format_duration(item.elapsed_ms / 1000),
+        phase if item.is_local else f"last seen {phase} {age} ago",
+        elapsed if item.is_local else f"started {elapsed} ago",
         format_usage(item.tokens, item.cost_microusd),
     )
     return ", ".join(filter(None, details))

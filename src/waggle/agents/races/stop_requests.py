@@ -9,12 +9,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import glob
+import itertools
 import os
 import re
 from collections.abc import AsyncIterator, Callable
 from typing import Literal
 
-from waggle.agents.races.event_log import close_phases
+from waggle.agents.races.event_log import record_race_state
 from waggle.agents.races.race_status import IN_PROGRESS_MARKER, lock_race
 from waggle.space import LocalSpace
 from waggle.utils.files import write_private_file
@@ -22,6 +23,8 @@ from waggle.utils.process import get_termination_signals, schedule_on_signal
 
 POLL_INTERVAL_S = 0.2
 """How often a race checks for requests."""
+HEARTBEAT_POLLS = 1500
+"""After how many checks, about five minutes, a race records that it is still running."""
 ALL_RUNS = 0
 """The slot that means the whole race. Runs are numbered from 1."""
 RequestAction = Literal["stop", "begin"]
@@ -67,8 +70,10 @@ async def hold_race(
     assert caller is not None  # noqa: S101 - this runs inside an event loop
 
     async def serve_requests() -> None:
-        while True:
+        for poll in itertools.count(1):
             await asyncio.sleep(POLL_INTERVAL_S)
+            if poll % HEARTBEAT_POLLS == 0:
+                record_race_state(space, task, "alive")
             requests = pop_pending_requests(space, task)
             if ("stop", ALL_RUNS) in requests:
                 caller.cancel()
@@ -84,5 +89,5 @@ async def hold_race(
             yield
         finally:
             server.cancel()
-            close_phases(space, task)
+            record_race_state(space, task, "over")
             await asyncio.wait({server})

@@ -52,6 +52,7 @@ from waggle.worktree.run_dirs import Worktree
 
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
+_SUCCESS = ProcessEnd(exit=0, timed_out=False, duration_ms=0)
 
 
 class AttemptRunner:
@@ -111,9 +112,11 @@ class AttemptRunner:
         """Whether a stopped run's work becomes a candidate, as opposed to staying a checkpoint."""
         self._is_redirected = False
         """Whether the agent was interrupted so that it can be told something."""
-        self._shared_file_edits: agent_edits.FileEdits = {}
+        self.shared_file_edits: agent_edits.FileEdits = {}
         """The agent's edits to its copies of shared files."""
         self._question = ""
+        self._spent_ms = 0
+        """How long the agent ran before its last start. One time limit covers all its starts."""
 
     # --- Preparation -----------------------------------------------------------------------------
 
@@ -162,7 +165,7 @@ class AttemptRunner:
                     self.conversation.reader = await asyncio.to_thread(
                         self.conversation.build_reader_from_log
                     )
-                process_end = process_end or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
+                process_end = process_end or _SUCCESS
         except NotSavedError:  # keep the directory so that a resumed race can try again
             uncaptured_files.mark_unsaved(self.directory)
             raise
@@ -185,7 +188,7 @@ class AttemptRunner:
         session_dir = get_session_dir(self.space, self.task.id, self.run)
         await asyncio.to_thread(sessions.save_session, self.command.client, tree, session_dir)
 
-    def _save_process_end(self, process_end: ProcessEnd) -> ProcessEnd:
+    def save_process_end(self, process_end: ProcessEnd = _SUCCESS) -> ProcessEnd:
         """Save how the agent exited until the log records it, so that it never runs twice."""
         write_private_file(self.outcome_path, msgspec.json.encode(process_end).decode())
         return process_end
@@ -195,20 +198,20 @@ class AttemptRunner:
 
         Start over if its client cannot resume the conversation.
         """
-        restart, duration_ms = False, 0
+        restart = False
         while True:
             self._is_redirected = False
             process_end = await self._run_with_services(tree, restart=restart)
-            duration_ms += process_end.duration_ms
+            self._spent_ms += process_end.duration_ms
             was_ended = self.is_stopped or self._is_redirected or process_end.timed_out
             has_failed = bool(process_end.exit) and not was_ended
             restart = has_failed and not restart and self.conversation.has_failed_to_resume()
-            has_late_news = not process_end.exit and self.steering.has_news()
+            has_late_news = not (process_end.exit or was_ended) and self.steering.has_news()
             if restart:
                 message = "the client could not resume the conversation; starting a new one"
                 self._emit("warning", message=message)
             elif self.is_stopped or not (self._is_redirected or has_late_news):
-                return msgspec.structs.replace(process_end, duration_ms=duration_ms)
+                return msgspec.structs.replace(process_end, duration_ms=self._spent_ms)
             process.remove_pid_file(self.outcome_path)
 
     async def _watch_log(
@@ -240,7 +243,7 @@ class AttemptRunner:
         start, stdin = await asyncio.to_thread(
             self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
         )
-        briefing.write_to_transcript(self.log_path)
+        self.steering.record_offer(briefing, self.log_path)
         for warning in self.run_context.logins.take_warnings():
             self._emit("warning", message=warning)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
@@ -262,17 +265,22 @@ class AttemptRunner:
                 home=tree.home,
             )
         )
+        limit_s = self.options.timeout_s and self.options.timeout_s - self._spent_ms / 1000
         try:
             outcome = await process.wait_for_process(
-                agent_process, self.options.timeout_s, self.pid_file, self.log_path
+                agent_process, limit_s, self.pid_file, self.log_path
             )
-            if not (outcome.exit or self.is_stopped):  # it may have been too quick for the watcher
+            if process.has_succeeded_by_itself(agent_process):  # perhaps before the watcher looked
                 self.steering.record_delivery(briefing)
             if self._is_redirected or (self.is_stopped and not self.submits_when_stopped):
                 return outcome  # The run is not over, so a worker that takes it over resumes it.
             if not self.is_stopped:
                 services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
-            return self._save_process_end(outcome)
+            return self.save_process_end(outcome)
+        except asyncio.CancelledError:
+            if process.has_succeeded_by_itself(agent_process):  # while its children were killed
+                self.save_process_end()
+            raise
         finally:
             # This also runs when the operator stops the race: the agent's work so far is saved, and
             # a resumed race continues from it.
@@ -394,8 +402,8 @@ class AttemptRunner:
             self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
             return
         candidate = delivered.candidate or self._find_self_published_candidate()
-        if candidate and self._shared_file_edits:
-            agent_edits.publish_edits(self.space, self._shared_file_edits, candidate, self.by)
+        if candidate and self.shared_file_edits:
+            agent_edits.publish_edits(self.space, self.shared_file_edits, candidate, self.by)
         last = self.conversation.reader.summary.last_message
         last = "" if self.space.scan_for_secrets(last, place="note") else last
         ending = {"done": "", "stopped": "stopped by the user"}.get(status, last)
@@ -454,7 +462,7 @@ class AttemptRunner:
         )
         sandbox, repository = self.run_context.test_env.sandbox, self.space.repository
         changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
-        self._shared_file_edits = agent_edits.collect_edits(
+        self.shared_file_edits = agent_edits.collect_edits(
             self.space, tree, {change.path for change in changes}
         )
         self.uncaptured = uncaptured_files.record_uncaptured_work(
@@ -463,7 +471,7 @@ class AttemptRunner:
             tree,
             commit,
             artifact_lists,
-            captured_paths=self._shared_file_edits,
+            captured_paths=self.shared_file_edits,
         )
         if self.uncaptured:
             self.keep_reason = f"it has {'; '.join(self.uncaptured)}"

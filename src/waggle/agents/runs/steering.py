@@ -1,7 +1,8 @@
 """Redirect a running agent: notice messages, stops and edits of its task, and tell it about them.
 
 The log says which messages a run has received, and a file holds the text that it saw last. Both are
-written once the client has started, so a kill can repeat a message but never lose it.
+written once the client has started, so a kill can repeat a message but never lose it. A possible
+repeat is marked as such.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ POLL_INTERVAL_S = 0.3
 CLIENT_START_S = 10.0
 """After this long, a client that has printed no event is assumed to have stored its prompt."""
 _SEEN_SUFFIX = ".task.json"
+_OFFERED_SUFFIX = ".offered.json"
 _EDITED = "The task was edited while you worked. It now says:\n\n{}"
 _WITHDRAWN = """\
 Your files may contain work for an earlier text of the task, which no longer applies. Change or
@@ -38,6 +40,7 @@ remove whatever does not fit the current one. The earlier text was:
 
 {}"""
 _MESSAGE = "Message from the user, which takes precedence over the task:\n\n{}"
+_REPEATED = "You may have got this before an interruption. If so, do not act on it twice.\n"
 _CONTINUE = "Continue from the files as they are now, and finish the task."
 
 
@@ -64,11 +67,6 @@ class Briefing(Struct, frozen=True, kw_only=True):
     text: TaskText
     message_ids: tuple[str, ...]
     """The messages that need a receipt."""
-
-    def write_to_transcript(self, log_path: str) -> None:
-        """Append the news to the agent's log."""
-        with open(log_path, "a", encoding="utf-8", errors="replace") as file:
-            file.writelines(f"\nwaggle: {line}\n" for line in self.summary)
 
 
 def is_run_stopped(space: LocalSpace, run: Run) -> bool:
@@ -122,9 +120,16 @@ class Steering:
         unseen = pending
         if self._seen:
             unseen = [message for message, _ in messages if message.id not in self._seen.messages]
-        news += [_MESSAGE.format(message.text) for message in unseen]
+        offered = read_cache_file(self._path + _OFFERED_SUFFIX, TaskText)
+        repeats = offered.messages if offered else ()
+        news += [
+            (_REPEATED if message.id in repeats else "") + _MESSAGE.format(message.text)
+            for message in unseen
+        ]
         summary += [
-            f"continuing with the message: {' '.join(item.text.split())}" for item in unseen
+            f"{'repeating' if item.id in repeats else 'continuing with'} the message: "
+            + " ".join(item.text.split())
+            for item in unseen
         ]
         if self._seen and len(parts) > 1:
             parts.append(_CONTINUE)
@@ -160,6 +165,13 @@ class Steering:
                 async with asyncio.timeout(POLL_INTERVAL_S):
                     await exited.wait()
                     return None
+
+    def record_offer(self, briefing: Briefing, log_path: str) -> None:
+        """Record that the client is about to get `briefing`, and add the news to its log."""
+        with open(log_path, "a", encoding="utf-8", errors="replace") as file:
+            file.writelines(f"\nwaggle: {line}\n" for line in briefing.summary)
+        offered = msgspec.json.encode(briefing.text).decode()
+        write_private_file(self._path + _OFFERED_SUFFIX, offered)
 
     def record_delivery(self, briefing: Briefing) -> None:
         """Record that the client has started with `briefing`."""

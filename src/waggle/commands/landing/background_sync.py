@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+import threading
+from collections.abc import Iterator, Sequence
 
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
-from waggle.git.remote import Remote, get_remote_url
-from waggle.git.transport import Transport
+from waggle.git.remote import Remote, get_remote_url, load_mirror
+from waggle.git.transport import REMOTE_JOBS, Transport
 from waggle.space import LocalSpace
 from waggle.state.retirement import get_retired_replicas
 from waggle.sync.git_sync import GitSync, Report, publish_withheld_commits
@@ -21,6 +23,7 @@ from waggle.workqueue.integration.duplicate_tasks import (
 from waggle.workqueue.workers.auto_archive import archive_when_due
 
 TIMEOUT_S = 120.0
+LAST_SEND_TIMEOUT_S = 10.0
 LOCAL_POLL_INTERVAL_S = 2.0
 """The refresh interval when there is no remote. Other local processes may still write."""
 _LFS_KEY = "Git LFS"
@@ -56,6 +59,41 @@ def sync_and_get_next_delay(context: Context, remote_errors: dict[str, str]) -> 
         ),
         default=LOCAL_POLL_INTERVAL_S,
     )
+
+
+@contextlib.contextmanager
+def sync_while_running(context: Context) -> Iterator[None]:
+    """Sync during the block and send the log after it, if a remote already has this one's log."""
+    space, has_ended, is_shared = context.space, threading.Event(), False
+    with contextlib.suppress(WaggleError):  # there is no remote, so this device works alone
+        is_shared = any(
+            remote.get_ref_dir(space.name) + space.replica
+            in load_mirror(space.store_dir, remote, space.name).refs
+            for remote in space.resolve_remotes((), context.cwd)
+        )
+    if not is_shared:
+        yield
+        return
+
+    def sync_until_ended() -> None:
+        remote_errors: dict[str, str] = {}
+        try:
+            while not has_ended.wait(sync_and_get_next_delay(context, remote_errors)):
+                pass
+            send_own_log(context, remote_errors, LAST_SEND_TIMEOUT_S)
+        except WaggleError as error:
+            context.emit("warning", f"syncing has stopped: {error.message}. {error.next_step}")
+
+    thread = threading.Thread(target=sync_until_ended, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        thread.join(LAST_SEND_TIMEOUT_S)
+        if thread.is_alive():
+            with REMOTE_JOBS.suspend():
+                thread.join(LAST_SEND_TIMEOUT_S)
 
 
 def send_own_log(

@@ -20,6 +20,7 @@ from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests
 from waggle.agents.runs.run_context import RunOptions
 from waggle.commands import allow_list
 from waggle.commands.context import Context
+from waggle.commands.landing.background_sync import sync_while_running
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.request import RaceRequest, merge_saved_request
 from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
@@ -104,7 +105,10 @@ def run_race(
         report_globs=task.body.results,
     )
     announce_runs(context, task, test_env)
-    with contextlib.closing(BrokerLauncher(context, task.id)) as broker:
+    with (
+        contextlib.closing(BrokerLauncher(context, task.id)) as broker,
+        sync_while_running(context),
+    ):
         race = Race(
             space,
             task,

@@ -45,7 +45,7 @@ def format_sent_message(result: SentMessage) -> Iterator[str]:
     if result.waiting:
         yield f"the message is saved, and is waiting for {result.waiting}"
     for candidate in map(shorten_id, result.missed):
-        yield f"{candidate} was finished without it: `waggle remark {candidate} TEXT` revises it"
+        yield f"{candidate} was finished without it, and is revised once the other agents finish"
 
 
 def format_names(names: Sequence[str]) -> str:

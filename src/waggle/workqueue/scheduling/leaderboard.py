@@ -96,7 +96,7 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
 def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
     """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
     is_queued = candidates.get_origin(space.refresh_view(), candidate).worked
-    command = "work" if is_queued else f"remark {shorten_id(candidate)} TEXT"
+    command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"
     return (
         f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "
         "--keep` accepts it for the edited text"

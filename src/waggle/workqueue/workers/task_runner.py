@@ -30,7 +30,6 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.ranking.verdicts import format_verdict
-from waggle.sandbox.process import remove_pid_file
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -47,6 +46,7 @@ from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
+from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
@@ -62,8 +62,6 @@ JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
 """The pauses after which finished work is judged again if judging it raised an error."""
 _COMPARISON_SLOT = 0
 """Stands for a comparison among the runs that are being judged, whose slots start at 1."""
-SAME_SIGNAL_WINDOW_S = 1.0
-"""An agent that exits longer than this before its worker is stopped has ended by itself."""
 _DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
@@ -176,11 +174,11 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
         delivery = Delivery(self.delivery, task, run, plan)
-        has_submitted = False
+        submitted: list[Submission] = []
 
         async def publish(submission: Submission) -> DeliveryResult:
-            nonlocal has_submitted
-            has_submitted = True
+            submission = finished_runs.restore_submission(submission, adopted)
+            submitted.append(submission)
             progress.working -= 1
             progress.wakeup.set()
             return await self._deliver(delivery, submission, progress.test_slots)
@@ -200,16 +198,17 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             earlier=earlier,
         )
         attempt.submits_when_stopped = False
+        adopted = None
         try:
             tree = await attempt.get_or_create_worktree()
-            await attempt.execute(tree)
+            adopted, delivery.plan = finished_runs.adopt_finished_work(attempt, plan)
+            with finished_runs.discard_exit_if_signaled(attempt, submitted):
+                await attempt.execute(tree)
         except asyncio.CancelledError:
-            if not has_submitted and _has_just_exited(attempt):
-                remove_pid_file(attempt.outcome_path)
-            self._record_stop(attempt, "its worker stopped")
+            self._record_stop(attempt, "its worker stopped", submitted)
             raise
         except NotJudgedError as error:
-            self._record_stop(attempt, error.message)
+            self._record_stop(attempt, error.message, submitted)
             raise
         finally:
             await asyncio.to_thread(brokers.close)
@@ -235,7 +234,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             self.listen(Event(event="warning", task=delivery.task.id, message=message))
             await asyncio.sleep(delays_s.pop(0))
 
-    def _record_stop(self, attempt: AttemptRunner, note: str) -> None:
+    def _record_stop(self, attempt: AttemptRunner, note: str, submitted: list[Submission]) -> None:
         """End a run without an outcome. Its work is checkpointed, so any worker can continue."""
         note = command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX]
         end = RunEnd(
@@ -245,6 +244,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             note="" if self.space.scan_for_secrets(note, place="note") else note,
             tokens=attempt.conversation.tokens,
             cost_microusd=attempt.conversation.cost_microusd,
+            finished=finished_runs.describe_finished_work(attempt, submitted),
         )
         self.space.append(Draft(body=end), attempt.by)
 
@@ -424,12 +424,6 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             changes=changes, message="earlier progress\n", name=name, email=email, at_s=0
         )
         return write_commits(self.space.repository, base, [new_commit])[0].commit
-
-
-def _has_just_exited(attempt: AttemptRunner) -> bool:
-    """Return whether the signal that stops the worker may be what ended the agent of `attempt`."""
-    path, now_s = attempt.outcome_path, attempt.space.runtime.now_ms() / 1000
-    return os.path.exists(path) and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:

@@ -1,0 +1,91 @@
+"""Keep an agent's finished work when its worker stops, so that the next worker only judges it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import subprocess
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.submission import Submission
+from waggle.log.entry import DEVICE_CHARS
+from waggle.state.runs import FinishedWork, list_finished_work
+from waggle.view.pools import filter_enrolled
+from waggle.workqueue.integration.model import AttemptPlan
+
+SAME_SIGNAL_WINDOW_S = 1.0
+"""How long a scheduler may take to signal all processes of a job, one by one."""
+
+
+@contextlib.contextmanager
+def discard_exit_if_signaled(
+    attempt: AttemptRunner, submitted: Sequence[Submission]
+) -> Iterator[None]:
+    """Forget how the agent exited if the signal that stops its worker may be what ended it.
+
+    An agent may exit with 0 on SIGTERM. An idle process shows whether the signal went to the
+    worker's children too.
+    """
+    path = attempt.outcome_path
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True) as canary:
+        try:
+            yield
+        except asyncio.CancelledError:
+            now_s = attempt.space.runtime.now_ms() / 1000
+            # Keep the outcome if the canary survives. There is none if the agent was still running.
+            with contextlib.suppress(subprocess.TimeoutExpired, FileNotFoundError):
+                if not submitted and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S:
+                    canary.wait(SAME_SIGNAL_WINDOW_S)
+                    os.remove(path)
+            raise
+
+
+def describe_finished_work(
+    attempt: AttemptRunner, submitted: Sequence[Submission]
+) -> FinishedWork | None:
+    """Return what another device needs to judge the work, or None if it needs an agent."""
+    work = submitted[0] if submitted else None
+    if not work or work.unfinished or work.question or attempt.shared_file_edits:
+        return None
+    if attempt.space.scan_for_secrets("\n".join(work.flags), place="note"):
+        return None
+    return FinishedWork(
+        checkpoint=work.commit,
+        text_hash=attempt.steering.text_hash,
+        message=work.claims.message,
+        flags=work.flags,
+    )
+
+
+def adopt_finished_work(
+    attempt: AttemptRunner, plan: AttemptPlan
+) -> tuple[FinishedWork | None, AttemptPlan]:
+    """Spare `attempt` its agent if it starts from another device's finished work on the same text.
+
+    Return that work, and `plan` with its author, who must not become its reviewer.
+    """
+    if not (plan.initial_change and attempt.start_commit) or plan.is_race:
+        return None, plan
+    space, steering = attempt.space, attempt.steering
+    db, wanted = space.refresh_view(), (plan.initial_change[1], steering.text_hash)
+    for replica, command, work in list_finished_work(db, plan.task):
+        # An invited worker's change must not pass as this device's, which is checked less.
+        is_usable = replica != space.replica and not filter_enrolled(db, {replica})
+        if is_usable and (work.checkpoint, work.text_hash) == wanted and not steering.has_news():
+            os.makedirs(space.get_run_path(plan.task), exist_ok=True)
+            attempt.save_process_end()
+            flag = f"an agent on device {replica[:DEVICE_CHARS]} made it; none ran here"
+            return replace(work, flags=(*work.flags, flag)), replace(plan, agent=command)
+    return None, plan
+
+
+def restore_submission(submission: Submission, work: FinishedWork | None) -> Submission:
+    """Return `submission` with the commit message and warnings of the adopted `work`, if any."""
+    if work is None:
+        return submission
+    flags = tuple(dict.fromkeys((*work.flags, *submission.flags)))
+    return replace(submission, claims=replace(submission.claims, message=work.message), flags=flags)
