@@ -7,7 +7,12 @@ from contextlib import closing
 
 import pytest
 from msgspec.structs import replace
-from tests.support.forge.contract import DriverContract, catch_error, read_issue
+from tests.support.forge.contract import (
+    DriverContract,
+    catch_error,
+    push_and_create_pull,
+    read_issue,
+)
 from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.gitea_server import GiteaServer
 from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, ForgeWorld
@@ -15,6 +20,7 @@ from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, For
 from waggle.forge.detect import detect_forge
 from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpOptions
+from waggle.forge.model import ReviewComment
 from waggle.system import now_ms, sleep_s
 from waggle.utils import debug
 
@@ -131,3 +137,26 @@ def test_private_repository_goes_by_the_time_of_update(gitea_world: GiteaWorld) 
         event = driver.get_label_event(replace(issue, updated_ms=label.created_ms + lag_ms), LABEL)
         assert event is not None
         assert event.edited_since == expected
+
+
+def test_dismissing_a_review_loses_no_other_comment(gitea_world: GiteaWorld) -> None:
+    def list_texts() -> list[tuple[str, str]]:
+        return [
+            (review.author, review.body + "".join(item.body for item in review.comments))
+            for review in world.open_driver().list_reviews(pull)
+        ]
+
+    world, pull = gitea_world, push_and_create_pull(gitea_world)
+    for text in ("first", "second"):  # Gitea dismisses the first by itself
+        world.submit_review(pull.number, "changes_requested", text)
+    comment = ReviewComment(body="third", path="waggle-issue-1.txt", line=1)
+    world.submit_review(
+        pull.number, "changes_requested", author=OWNER, body=".", comments=[comment]
+    )
+    last = world.open_driver().list_reviews(pull)[-1]
+    world.reply_to_review_comment(pull.number, last.comments[0].id, "reply")
+    world.reply_to_review_comment(pull.number, last.comments[0].id, "spam", author=OUTSIDER)
+    world.call("POST", f"/pulls/{pull.number}/reviews/{last.id}/dismissals", {"message": "no"})
+    assert list_texts() == [(REVIEWER, "first"), (REVIEWER, "second"), (REVIEWER, "reply")]
+    world.resolve_review_comment(pull.number, last.comments[0].id)
+    assert world.open_driver().list_reviews(pull)[-1].comments[0].is_resolved

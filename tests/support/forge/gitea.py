@@ -198,13 +198,65 @@ class GiteaWorld:
             "event": _REVIEW_EVENTS[state],
             "body": body,
             "comments": [
-                {"path": comment.path, "new_position": comment.line, "body": comment.body}
-                for comment in comments
+                {"path": item.path, f"{item.side}_position": item.line, "body": item.body}
+                for item in comments
             ],
         }
         # Without a commit, Gitea reviews a copy of the branch that it updates in the background.
         review["commit_id"] = self.call("GET", f"/pulls/{number}")["head"]["sha"]
         self.call("POST", f"/pulls/{number}/reviews", review, login=author)
+
+    def reply_to_review_comment(
+        self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
+    ) -> None:
+        (parent,) = (
+            comment
+            for review in self.call("GET", f"/pulls/{number}/reviews")
+            for comment in self.call("GET", f"/pulls/{number}/reviews/{review['id']}/comments")
+            if str(comment["id"]) == comment_id
+        )
+        form = {
+            "origin": "timeline",
+            "content": body,
+            "path": parent["path"],
+            "side": "proposed" if parent["position"] else "previous",
+            "line": parent["position"] or parent["original_position"],
+            "reply": parent["pull_request_review_id"],
+            "single_review": "true",
+        }
+        path = f"/{self.location.repository}/pulls/{number}/files/reviews/comments"
+        self.server.submit_form(author, path, form)
+
+    def resolve_review_comment(self, number: int, comment_id: str) -> None:
+        del number  # comments are numbered across the server
+        form = {"origin": "timeline", "action": "Resolve", "comment_id": comment_id}
+        path = f"/{self.location.repository}/issues/resolve_conversation"
+        self.server.submit_form(REVIEWER, path, form)
+
+    def list_requested_reviewers(self, number: int) -> list[str]:
+        # A pull request's `requested_reviewers` also has those who have already reviewed it.
+        reviews = self.call("GET", f"/pulls/{number}/reviews")
+        return sorted(
+            item["user"]["login"] for item in reviews if item["state"] == "REQUEST_REVIEW"
+        )
+
+    def change_base(self, number: int, base: str) -> None:
+        self.call("PATCH", f"/pulls/{number}", {"base": base})
+
+    def update_branch(self, number: int) -> str:
+        """Press "Update branch" as the owner, and return the merge commit."""
+        before = self.call("GET", f"/pulls/{number}")["head"]
+        self.call("POST", f"/pulls/{number}/update?style=merge")
+        commit = self._resolve_ref(f"heads/{before['label']}")
+        assert commit != before["sha"]
+        self.wait_for_push(number)
+        return commit
+
+    def wait_for_push(self, number: int) -> None:
+        """Wait until Gitea has copied the branch to the pull request, in the background."""
+        branch = self.call("GET", f"/pulls/{number}")["head"]["label"]
+        refs = (f"heads/{branch}", f"pull/{number}/head")
+        _poll_until(lambda: len({self._resolve_ref(ref) for ref in refs}) == 1)
 
     def report_check(
         self, commit: str, name: str, state: CheckState, *, description: str = "", log: str = ""
@@ -220,13 +272,7 @@ class GiteaWorld:
             assert response.is_success or "try again later" in response.text, response.text
             return response.is_success
 
-        def has_seen_last_push() -> bool:
-            branch = self.call("GET", f"/pulls/{number}")["head"]["label"]
-            heads = (self._resolve_ref(ref) for ref in (f"heads/{branch}", f"pull/{number}/head"))
-            return len(set(heads)) == 1
-
-        # Gitea copies a push to the pull request in the background, and not after a merge.
-        _poll_until(has_seen_last_push)
+        self.wait_for_push(number)  # Gitea would not copy it after the merge
         _poll_until(try_merge)
 
     def _resolve_ref(self, name: str) -> str:

@@ -8,7 +8,7 @@ import signal
 import socket
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -118,6 +118,14 @@ class GiteaServer:
         response = self.request(login, method, path, body)
         assert response.is_success, f"{method} {path}: {response.status_code} {response.text}"
         return response.json() if response.content else None
+
+    def submit_form(self, login: str, path: str, form: Mapping[str, object]) -> None:
+        """Sign in to the web UI and submit a form, for what the API does not offer."""
+        with httpx.Client(base_url=self.url, trust_env=False, timeout=None) as browser:  # noqa: S113 - pytest has a timeout
+            browser.post("/user/login", data={"user_name": login, "password": PASSWORD})
+            browser.get("/user/settings")
+            response = browser.post(path, data={**form, "_csrf": browser.cookies["_csrf"]})
+        assert response.is_success, f"{path}: {response.status_code} {response.text}"
 
     def create_repository(self, name: str) -> None:
         """Create a repository of the owner's that has one commit."""

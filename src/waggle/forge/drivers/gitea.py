@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property, partial
 from typing import Literal
 from urllib.parse import quote
@@ -21,7 +22,6 @@ from waggle.forge.model import (
     LabelEvent,
     PullRequest,
     Review,
-    ReviewComment,
     format_repository_id,
 )
 from waggle.forge.traits import ForgeTraits
@@ -152,17 +152,14 @@ class GiteaDriver(HttpDriver):
     def _find_labels(self, name: str) -> list[schema.Label]:
         """Return the labels that have a name, which Gitea does not keep unique."""
         labels = self._client.get_pages(f"{self._root}/labels", schema.Label)
-        return [label for label in labels + self._list_organization_labels() if label.name == name]
-
-    def _list_organization_labels(self) -> list[schema.Label]:
         owner = self.location.repository.partition("/")[0]
         try:
-            return self._client.get_pages(f"/orgs/{quote(owner)}/labels", schema.Label)
+            labels += self._client.get_pages(f"/orgs/{quote(owner)}/labels", schema.Label)
         except ForgeError as error:
             # The owner is a user, or the token lacks the optional scope `read:organization`.
-            if error.failure in {"not_found", "missing_scope"}:
-                return []
-            raise
+            if error.failure not in {"not_found", "missing_scope"}:
+                raise
+        return [label for label in labels if label.name == name]
 
     def has_label(self, name: str) -> bool:
         return bool(self._find_labels(name))
@@ -180,6 +177,10 @@ class GiteaDriver(HttpDriver):
         self._client.send(
             "POST", f"{self._get_path(item)}/labels", object, {"labels": [labels[0].id]}
         )
+
+    def remove_label(self, item: Issue | PullRequest, name: str) -> None:
+        for label in self._find_labels(name):
+            self._client.send("DELETE", f"{self._get_path(item)}/labels/{label.id}", object)
 
     # --- issues ----------------------------------------------------------------------------------
 
@@ -206,16 +207,11 @@ class GiteaDriver(HttpDriver):
 
     def list_links(self, issue: Issue) -> list[IssueLink]:
         # Closing a blocker does not update the blocked issue, so only "no blockers" is cached.
-        blockers: list[schema.Issue] | None = None
-
-        def has_blockers() -> bool:
-            nonlocal blockers
-            blockers = self._list_blockers(issue)
-            return bool(blockers)
-
-        if not self._client.recall(f"blocked {issue.number}", issue.updated_ms, bool, has_blockers):
-            return []
-        return [self._convert_link(blocker) for blocker in blockers or self._list_blockers(issue)]
+        load = partial(self._list_blockers, issue)
+        is_blocked = self._client.recall(
+            f"blocked {issue.number}", issue.updated_ms, bool, lambda: bool(load())
+        )
+        return [self._convert_link(blocker) for blocker in load()] if is_blocked else []
 
     def _list_blockers(self, issue: Issue) -> list[schema.Issue]:
         path = f"{self._get_path(issue)}/dependencies"
@@ -227,7 +223,7 @@ class GiteaDriver(HttpDriver):
             raise
 
     def _convert_link(self, blocker: schema.Issue) -> IssueLink:
-        other = blocker.repository or schema.RepositoryReference()
+        other = blocker.repository or schema.Repository(id=0)
         return IssueLink(
             kind="blocker",
             number=blocker.number,
@@ -244,12 +240,19 @@ class GiteaDriver(HttpDriver):
         )
         return event
 
-    def _load_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
+    def _list_events(self, issue: Issue) -> list[schema.Comment]:
         # Gitea filters each page after cutting it, so that even an empty page may not be the last.
         # Without `page` it returns the whole timeline.
         timeline = self._client.get_optional(f"{self._get_path(issue)}/timeline", schema.Timeline)
+        return sorted(timeline or (), key=lambda event: event.id)
+
+    def find_reopening_ms(self, issue: Issue) -> int:
+        events = (event for event in self._list_events(issue) if event.type == "reopen")
+        return max((schema.to_ms(event.created_at) for event in events), default=0)
+
+    def _load_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
         applied, was_renamed = None, False
-        for event in sorted(timeline or (), key=lambda event: event.id):
+        for event in self._list_events(issue):
             if event.type == "label" and event.label and event.label.name == label and event.body:
                 applied, was_renamed = event, False
             was_renamed |= event.type == "change_title"
@@ -312,10 +315,10 @@ class GiteaDriver(HttpDriver):
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
         # This lookup returns an arbitrary match, but it spares a new branch the whole history.
         path = f"{self._root}/pulls/{quote(base, safe='')}/{quote(branch)}"
-        if self._client.get_optional(path, schema.PullRequest) is None:
+        if base and self._client.get_optional(path, schema.PullRequest) is None:
             return []
         pulls = self._list_own_pulls({"state": "all", "sort": "oldest"})
-        return [pull for pull in pulls if (pull.branch, pull.base) == (branch, base)]
+        return [pull for pull in pulls if pull.branch == branch and base in {"", pull.base}]
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool
@@ -350,38 +353,66 @@ class GiteaDriver(HttpDriver):
     def close_pull_request(self, pull: PullRequest) -> None:
         self._client.send("PATCH", f"{self._root}/pulls/{pull.number}", object, {"state": "closed"})
 
-    def list_reviews(self, pull: PullRequest) -> list[Review]:
+    def request_review(self, pull: PullRequest, logins: Sequence[str]) -> None:
+        path = f"{self._root}/pulls/{pull.number}/requested_reviewers"
+        self._client.send("POST", path, object, {"reviewers": list(logins)})
+
+    def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
         path = f"{self._root}/pulls/{pull.number}/reviews"
         found = {review.id: review for review in self._client.get_pages(path, schema.Review)}
-        return [
-            self._convert_review(review, path)
-            for _, review in sorted(found.items())
-            if review.state in _REVIEW_STATES and not review.dismissed
-        ]
+        submitted = [item for _, item in sorted(found.items()) if item.state in _REVIEW_STATES]
+        reviews = (
+            review for item in submitted for review in self._split_review(item, path, trusted)
+        )
+        # Gitea also dismisses a verdict when its author gives another, which withdraws no comment.
+        dismissed = {str(item.id) for item in submitted if item.is_withdrawn(submitted)}
+        return sorted(
+            (review for review in reviews if review.id not in dismissed),
+            key=lambda review: review.created_ms,
+        )
 
-    def _convert_review(self, review: schema.Review, reviews_path: str) -> Review:
-        author, state = schema.get_login(review.user), _REVIEW_STATES[review.state]
+    def _is_official(self, user: schema.User | None, trusted: Collection[str]) -> bool:
         # Gitea's own `official` is true only for a user's latest approval or rejection.
-        is_official = self.can_write(author)
-        comments: tuple[ReviewComment, ...] = ()
-        if is_official and state == "changes_requested" and review.comments_count:
-            path = f"{reviews_path}/{review.id}/comments"
-            # Replies are listed with the review, and anyone can reply.
-            comments = tuple(
-                comment.convert()
-                for comment in sorted(
-                    self._client.get(path, list[schema.ReviewComment]), key=lambda found: found.id
-                )
-                if self.can_write(schema.get_login(comment.user))
+        login = schema.get_login(user).lower()
+        return login in map(str.lower, trusted) or self.can_write(login)
+
+    def _split_review(
+        self, review: schema.Review, reviews_path: str, trusted: Collection[str]
+    ) -> Iterator[Review]:
+        """Yield `review`, and a review for each official reply that Gitea files under it."""
+        is_official = self._is_official(review.user, trusted)
+        found: list[schema.ReviewComment] = []
+        # For a review without a verdict, the count leaves out the comments on changed lines.
+        if review.comments_count or (is_official and review.state == "COMMENT"):
+            found = self._client.get(
+                f"{reviews_path}/{review.id}/comments", list[schema.ReviewComment]
             )
-        return Review(
+        found.sort(key=lambda comment: comment.id)
+        first_by_thread = {comment.thread: comment for comment in reversed(found)}
+        own = [
+            comment
+            for comment in found
+            if first_by_thread[comment.thread] is comment and comment.user == review.user
+        ]
+        yield Review(
             id=str(review.id),
-            author=author,
-            state=state,
+            author=schema.get_login(review.user),
+            state=_REVIEW_STATES[review.state],
             body=review.body,
             is_official=is_official,
-            comments=comments,
+            # A review is created with its first pending comment, and updated when it is submitted.
+            created_ms=schema.to_ms(review.submitted_at if review.dismissed else review.updated_at),
+            comments=tuple(comment.convert(comment) for comment in own if is_official),
         )
+        for reply in found:
+            if reply not in own and self._is_official(reply.user, trusted):
+                yield Review(
+                    id=f"reply-{reply.id}",
+                    author=schema.get_login(reply.user),
+                    state="commented",
+                    created_ms=schema.to_ms(reply.created_at),
+                    comments=(reply.convert(first_by_thread[reply.thread]),),
+                )
 
     # --- CI --------------------------------------------------------------------------------------
 
@@ -394,10 +425,8 @@ class GiteaDriver(HttpDriver):
         return [status.convert(pull.head) for _, status in sorted(latest.items())]
 
     def read_check_log(self, check: CiCheck) -> str:
-        if not check.log_id:
-            return ""
         try:
-            job = self._find_job(check.log_id)
+            job = self._find_job(check.log_id) if check.log_id else None
         except ForgeError as error:
             # Gitea before 1.25 and Forgejo do not list jobs, and Actions may be turned off.
             if error.failure in {"not_found", "missing_scope", "bad_response"}:
@@ -405,17 +434,16 @@ class GiteaDriver(HttpDriver):
             raise
         return self._client.read_log(f"{self._root}/actions/jobs/{job.id}/logs") if job else ""
 
-    def _find_job(self, log_id: str) -> schema.ActionsJob | None:
+    def _find_job(self, log_id: str) -> schema.ActionsItem | None:
         """Return the job that a status links to. The numbers in that link are not the API's ids."""
         commit, _, link = log_id.partition("/")
         runs_path = f"{self._root}/actions/runs"
-        params = {"head_sha": commit}
         for run in self._client.get_pages(
-            runs_path, schema.ActionsRun, params, field="workflow_runs"
+            runs_path, schema.ActionsItem, {"head_sha": commit}, field="workflow_runs"
         ):
             if run.html_url.endswith(link.partition("/jobs/")[0]):
                 path = f"{runs_path}/{run.id}/jobs"
-                jobs = self._client.get_pages(path, schema.ActionsJob, field="jobs")
+                jobs = self._client.get_pages(path, schema.ActionsItem, field="jobs")
                 return next((job for job in jobs if job.html_url.endswith(link)), None)
         return None
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
@@ -14,6 +15,8 @@ DRAFT_PREFIX = "WIP: "
 _DRAFT_PATTERN = re.compile(r"^(?:WIP:|\[WIP\]) ?", re.IGNORECASE)
 """Gitea's default `WORK_IN_PROGRESS_PREFIXES`. The title is its only way to mark a draft."""
 _ACTIONS_JOB_PATTERN = re.compile(r"/actions/runs/\d+/jobs/\d+$")
+_CANCELLED_DESCRIPTION = "Has been cancelled"
+"""Actions reports a cancelled job as a failure with this text, which is never translated."""
 _CHECK_STATES: dict[str, model.CheckState] = {
     "success": "success", "skipped": "success", "failure": "failure", "error": "failure",
     "warning": "failure",  # it blocks a merge in the same way
@@ -42,7 +45,7 @@ class Permissions(Struct):
 
 
 class Repository(Struct):
-    """A repository."""
+    """A repository. The one inside an issue has only `id` and `full_name`."""
 
     id: int
     full_name: str = ""
@@ -86,13 +89,6 @@ class Label(Struct):
     name: str
 
 
-class RepositoryReference(Struct):
-    """The repository that an issue is in."""
-
-    id: int = 0
-    full_name: str = ""
-
-
 class Issue(Struct):
     """An issue, or a pull request if `pull_request` is set."""
 
@@ -106,7 +102,7 @@ class Issue(Struct):
     comments: int | None = None
     updated_at: datetime | None = None
     pull_request: dict[str, object] | None = None
-    repository: RepositoryReference | None = None
+    repository: Repository | None = None
 
     def convert(self) -> model.Issue:
         return model.Issue(
@@ -172,6 +168,7 @@ class PullRequest(Struct):
     labels: list[Label] | None = None
     merged: bool = False
     merge_commit_sha: str | None = None
+    merged_at: datetime | None = None
     updated_at: datetime | None = None
 
     def convert(self) -> model.PullRequest:
@@ -189,6 +186,7 @@ class PullRequest(Struct):
             head=self.head.sha,
             is_from_fork=self.head.repo_id != self.base.repo_id,
             merge_commit=(self.merge_commit_sha or "") if self.merged else "",
+            merged_ms=to_ms(self.merged_at),
             labels=tuple(label.name for label in self.labels or ()),
             updated_ms=to_ms(self.updated_at),
         )
@@ -212,6 +210,16 @@ class Review(Struct):
     body: str = ""
     dismissed: bool = False
     comments_count: int = 0
+    submitted_at: datetime | None = None
+    updated_at: datetime | None = None
+
+    def is_withdrawn(self, reviews: Sequence[Review]) -> bool:
+        """Return whether it is dismissed, and no later verdict among `reviews` explains that."""
+        return self.dismissed and not any(
+            other.id > self.id and other.user == self.user and other.state != "COMMENT"
+            for other in reviews
+            if not other.dismissed
+        )
 
 
 class ReviewComment(Struct):
@@ -223,10 +231,24 @@ class ReviewComment(Struct):
     path: str = ""
     position: int = 0
     original_position: int = 0
+    created_at: datetime | None = None
+    resolver: User | None = None
+    """Who resolved the thread. Only its first comment has this."""
 
-    def convert(self) -> model.ReviewComment:
-        line = self.position or self.original_position or None
-        return model.ReviewComment(body=self.body, path=self.path, line=line)
+    @property
+    def thread(self) -> tuple[str, int, int]:
+        return self.path, self.position, self.original_position
+
+    def convert(self, first: ReviewComment) -> model.ReviewComment:
+        """Return the shared value. `first` is the comment that started the thread."""
+        return model.ReviewComment(
+            id=str(self.id),
+            body=self.body,
+            path=self.path,
+            line=self.position or self.original_position or None,
+            side="old" if self.original_position else "new",
+            is_resolved=first.resolver is not None,
+        )
 
 
 class Status(Struct):
@@ -246,18 +268,12 @@ class Status(Struct):
             description=self.description,
             url=self.target_url,
             log_id=f"{commit}{job[0]}" if job else "",
+            is_cancelled=bool(job) and self.description == _CANCELLED_DESCRIPTION,
         )
 
 
-class ActionsRun(Struct):
-    """A run of a workflow."""
-
-    id: int
-    html_url: str = ""
-
-
-class ActionsJob(Struct):
-    """A job of a run."""
+class ActionsItem(Struct):
+    """A run of a workflow, or one of its jobs."""
 
     id: int
     html_url: str = ""
