@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import subprocess
 from collections.abc import Iterator
@@ -73,7 +74,7 @@ def test_graphql_documents_match_the_official_schema() -> None:
         ["node", "--input-type=module", "--eval", script],
         cwd=DESCRIPTIONS.parents[3], capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert process.stdout.strip() == "0,0,0,0,1"
+    assert process.stdout.strip() == "0,0,0,0,0,1"
 
 
 # --- tokens ------------------------------------------------------------------------------------
@@ -255,11 +256,48 @@ def test_dismissed_approval_does_not_revive_a_request_for_changes(forge: GitHubW
     assert [review.body for review in forge.open_driver().list_reviews(pull)] == ["stays"]
 
 
-def test_outdated_review_comment_keeps_its_line(forge: GitHubWorld) -> None:
+def test_review_comments_keep_their_place(forge: GitHubWorld) -> None:
+    pull = open_pull(forge)
+    ranged = ReviewComment(body="Rename", path="change.txt", start_line=37, line=52)
+    on_file = ReviewComment(body="Delete", path="change.txt")
+    forge.submit_review(pull.number, "approved", comments=[ranged] * 4 + [on_file])
+    _, moved, outdated, across_sides, _ = forge.state.items[pull.number].review_comments
+    moved |= {"start_line": 40, "line": 55}
+    del outdated["line"], outdated["start_line"]
+    across_sides["start_side"] = "LEFT"
+    [review] = forge.open_driver().list_reviews(pull)
+    places = [(comment.start_line, comment.line) for comment in review.comments]
+    assert places == [(37, 52), (40, 55), (37, 52), (None, 52), (None, None)]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [Fault(status=404), Fault(status=502), Fault(status=200, body={"data": {"repository": None}})],
+)
+def test_review_arrives_although_its_threads_are_unreadable(
+    forge: GitHubWorld, fault: Fault
+) -> None:
     pull, comment = open_pull(forge), ReviewComment(body="Rename", path="change.txt", line=1)
     forge.submit_review(pull.number, "changes_requested", comments=[comment])
-    del forge.state.items[pull.number].review_comments[0]["line"]
-    assert forge.open_driver().list_reviews(pull)[0].comments == (comment,)
+    forge.server.inject(dataclasses.replace(fault, match="graphql"))
+    [review] = forge.open_driver().list_reviews(pull)
+    assert [(item.body, item.is_resolved) for item in review.comments] == [("Rename", False)]
+
+
+def test_trusted_app_may_be_named_as_github_shows_it(forge: GitHubWorld) -> None:
+    pull = open_pull(forge)
+    apps = ["copilot-pull-request-reviewer[bot]", "coderabbitai[bot]"]
+    for author in (*apps, "other[bot]", OUTSIDER):
+        forge.submit_review(pull.number, "commented", "Hello", author=author)
+    trusted = ["Copilot", "CodeRabbitAI", f"{OUTSIDER}[bot]"]
+    reviews = forge.open_driver().list_reviews(pull, trusted)
+    assert [review.author for review in reviews if review.is_official] == apps
+
+
+def test_reviewer_who_cannot_be_asked_does_not_hide_the_others(forge: GitHubWorld) -> None:
+    pull = open_pull(forge)
+    forge.open_driver().request_review(pull, [BOT, "coderabbitai[bot]", REVIEWER])
+    assert forge.list_requested_reviewers(pull.number) == [REVIEWER]
 
 
 # --- CI ----------------------------------------------------------------------------------------
@@ -272,12 +310,27 @@ def test_statuses_and_jobs_are_read_with_either_permission(forge: GitHubWorld, k
     expected = {
         "success": "success", "skipped": "success", "neutral": "success", "failure": "failure",
         "timed_out": "failure", "cancelled": "failure", "action_required": "pending",
+        "waiting": "pending",
     }  # fmt: skip
     suite = forge.add_suite(pull.head)
     for conclusion in (*expected, None):
         forge.add_run(suite, conclusion or "running", conclusion)
     forge.state.set_status(pull.head, "jenkins", "error", "")
     assert read_states(forge, pull, kind) == expected | {"running": "pending", "jenkins": "failure"}
+    checks = forge.open_driver(kind).list_checks(pull)
+    assert [check.name for check in checks if check.needs_person] == ["action_required", "waiting"]
+    assert [check.name for check in checks if check.is_cancelled] == ["cancelled"]
+
+
+@pytest.mark.parametrize("results", [("failure", "cancelled"), (None, "waiting")])
+def test_cancelled_or_gated_job_hides_no_job_of_the_same_name(
+    forge: GitHubWorld, results: tuple[str | None, str]
+) -> None:
+    pull = open_pull(forge)
+    shown, _ = (
+        forge.add_run(forge.add_suite(pull.head, str(result)), "test", result) for result in results
+    )
+    assert [check.log_id for check in forge.open_driver().list_checks(pull)] == [f"job:{shown}"]
 
 
 def test_unreadable_ci_is_not_taken_for_no_ci(forge: GitHubWorld) -> None:
@@ -301,13 +354,14 @@ def test_workflow_without_jobs_is_a_check(forge: GitHubWorld) -> None:
     forge.add_suite(pull.head, "Unapproved").conclusion = "action_required"
     forge.add_suite(pull.head, "Invalid").conclusion = "startup_failure"
     assert read_states(forge, pull) == {"Invalid": "failure", "Unapproved": "pending"}
+    assert [check.needs_person for check in forge.open_driver().list_checks(pull)] == [False, True]
 
 
 def test_log_is_downloaded_without_the_token(forge: GitHubWorld) -> None:
     pull, driver = open_pull(forge), forge.open_driver()
     forge.report_check(pull.head, "test", "failure", log="first\nsecond\n")
     [check] = driver.list_checks(pull)
-    assert driver.read_check_log(check) == "first\nsecond\n"
+    assert driver.read_check_log(check).endswith("Z second\n")
     [download] = forge.storage.exchanges
     assert "authorization" not in download.headers
     assert forge.open_driver("no_actions").read_check_log(check) == ""
@@ -340,16 +394,18 @@ def test_unchanged_repository_costs_nothing(forge: GitHubWorld) -> None:
     forge.comment_on_issue(first, "Hello")
     pull = open_pull(forge)
     forge.report_check(pull.head, "test", "success")
-    forge.submit_review(pull.number, "changes_requested")
+    comment = ReviewComment(body="Rename", path="change.txt", line=1)
+    forge.submit_review(pull.number, "changes_requested", comments=[comment])
+    forge.comment_on_pull_request(pull.number, "Hello")
 
     def read_everything() -> list[object]:
         driver = forge.open_driver()
         return [
             (driver.list_links(item), driver.list_comments(item),
-             driver.get_label_event(item, LABEL))
+             driver.get_label_event(item, LABEL), driver.find_reopening_ms(item))
             for item in driver.list_issues(LABEL)
         ] + [
-            (driver.list_checks(item), driver.list_reviews(item))
+            (driver.list_checks(item), driver.list_reviews(item), driver.list_comments(item))
             for item in driver.list_pull_requests("waggle/")
         ]  # fmt: skip
 

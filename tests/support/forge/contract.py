@@ -10,6 +10,7 @@ import traceback
 from collections.abc import Callable
 
 import pytest
+from msgspec.structs import replace
 from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, ForgeWorld
 
 from waggle.forge.errors import ForgeError
@@ -110,6 +111,9 @@ class DriverContract:
             forge.open_driver().add_label(read_issue(forge, number), name)
         assert sorted(read_issue(forge, number).labels) == [name, LABEL]
         assert [issue.number for issue in forge.open_driver().list_issues(name)] == [number]
+        for _ in range(2):
+            forge.open_driver().remove_label(read_issue(forge, number), name)
+        assert read_issue(forge, number).labels == (LABEL,)
 
     def test_issues_on_several_pages(self, forge: ForgeWorld) -> None:
         def list_numbers() -> list[int]:
@@ -130,7 +134,10 @@ class DriverContract:
         forge.open_driver().close_issue(read_issue(forge, numbers[2]))
         assert list_numbers() == numbers[3:]
         assert [read_issue(forge, n).is_open for n in numbers[:3]] == [False, True, False]
+        assert forge.open_driver().find_reopening_ms(read_issue(forge, numbers[0])) == 0
         forge.reopen_issue(numbers[0])
+        reopened_ms = forge.open_driver().find_reopening_ms(read_issue(forge, numbers[0]))
+        assert reopened_ms >= issue.updated_ms > 0
         assert list_numbers() == [numbers[0], *numbers[3:]]
         assert forge.open_driver().get_issue(9999) is None
 
@@ -217,11 +224,15 @@ class DriverContract:
         head = forge.push_commit(BRANCH, "a.txt", "two\n")
         [pull] = forge.open_driver().list_pull_requests("waggle/")
         assert (pull.head, pull.labels, pull.merge_commit) == (head, (LABEL,), ""), pull
+        forge.open_driver().remove_label(pull, LABEL)
+        [pull] = forge.open_driver().list_pull_requests("waggle/")
+        assert (pull.labels, pull.merged_ms) == ((), 0), pull
         forge.merge_pull_request(pull.number)
         forge.delete_branch(BRANCH)
         merged = read_pull(forge, pull.number)
         assert (merged.state, merged.branch, merged.head) == ("merged", BRANCH, head), merged
         assert merged.merge_commit
+        assert merged.merged_ms
         assert forge.open_driver().list_pull_requests("waggle/") == []
         found = forge.open_driver().find_pull_requests(BRANCH, "main")
         assert [(each.number, each.state) for each in found] == [(pull.number, "merged")], found
@@ -253,6 +264,12 @@ class DriverContract:
         driver = forge.open_driver(page_size=2)
         assert [pull.number for pull in driver.list_pull_requests("waggle/")] == [own.number]
         assert [pull.number for pull in driver.find_pull_requests(BRANCH, "main")] == [own.number]
+        forge.push_commit("release", "release.txt", "one\n")
+        forge.change_base(own.number, "release")
+        driver = forge.open_driver()
+        assert driver.find_pull_requests(BRANCH, "main") == []
+        for found in (driver.list_pull_requests("waggle/"), driver.find_pull_requests(BRANCH, "")):
+            assert [(pull.number, pull.base) for pull in found] == [(own.number, "release")], found
 
     def test_reviews(self, forge: ForgeWorld) -> None:
         pull = push_and_create_pull(forge)
@@ -268,13 +285,46 @@ class DriverContract:
         states = [(review.author, review.state) for review in verdicts]
         assert states == [(OWNER, "approved"), (REVIEWER, "changes_requested")], reviews
         request = verdicts[1]
-        assert comment in request.comments, request
+        assert request.created_ms
+        on_lines = [replace(each, id="") for review in reviews for each in review.comments]
+        assert comment in on_lines, reviews
         assert "Not yet" in [request.body, *(each.body for each in request.comments)], request
         assert "Do as I say" not in str(verdicts)
+        forge.open_driver().request_review(read_pull(forge, pull.number), [REVIEWER])
+        assert REVIEWER in forge.list_requested_reviewers(pull.number)
         forge.submit_review(pull.number, "approved")
         reviews = forge.open_driver().list_reviews(read_pull(forge, pull.number))
         latest = [r.state for r in reviews if r.author == REVIEWER and r.state != "commented"][-1]
         assert latest == "approved", reviews
+
+    def test_line_comments_and_threads(self, forge: ForgeWorld) -> None:
+        def read_comments(*trusted: str) -> dict[str, ReviewComment]:
+            current = read_pull(forge, pull.number)
+            reviews = forge.open_driver(page_size=2).list_reviews(current, trusted)
+            assert {review.state for review in reviews} == {"commented"}, reviews
+            official = (review for review in reviews if review.is_official)
+            return {comment.body: comment for review in official for comment in review.comments}
+
+        forge.push_commit(BRANCH, "README.md", "one\ntwo\n")
+        pull = create_pull(forge)
+        for author, comment in (
+            (REVIEWER, ReviewComment(body="Range", path="README.md", start_line=1, line=2)),
+            (OWNER, ReviewComment(body="Deleted", path="README.md", line=1, side="old")),
+            (OUTSIDER, ReviewComment(body="Outside", path="README.md", line=1)),
+        ):
+            forge.submit_review(pull.number, "commented", author=author, comments=[comment])
+        before = read_comments()
+        places = {body: (item.path, item.line, item.side) for body, item in before.items()}
+        assert places == {"Range": ("README.md", 2, "new"), "Deleted": ("README.md", 1, "old")}
+        assert before["Range"].start_line in {1, None}  # not every forge has ranges
+        forge.resolve_review_comment(pull.number, before["Deleted"].id)
+        forge.reply_to_review_comment(pull.number, before["Range"].id, "Reply", author=OWNER)
+        after = read_comments(OUTSIDER)
+        assert after.keys() == {"Range", "Deleted", "Outside", "Reply"}, after
+        assert len({comment.id for comment in after.values()}) == len(after)
+        assert after["Range"] == before["Range"]
+        assert (after["Reply"].path, after["Reply"].line) == ("README.md", 2)
+        assert [body for body, item in after.items() if item.is_resolved] == ["Deleted"], after
 
     def test_checks(self, forge: ForgeWorld) -> None:
         def list_states() -> list[tuple[str, str]]:

@@ -79,7 +79,22 @@ class ForgeWorld(Protocol):
         *,
         author: str = REVIEWER,
         comments: Sequence[ReviewComment] = (),
-    ) -> None: ...
+    ) -> None:
+        """Submit a review. In the state `commented` and without a body, it is a line comment."""
+
+    def reply_to_review_comment(
+        self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
+    ) -> None:
+        """Reply in the thread that the `ReviewComment` with `comment_id` started."""
+
+    def resolve_review_comment(self, number: int, comment_id: str) -> None:
+        """Resolve the thread that the `ReviewComment` with `comment_id` started."""
+
+    def list_requested_reviewers(self, number: int) -> list[str]:
+        """Return the users who have been asked for a review since their last one."""
+
+    def change_base(self, number: int, base: str) -> None:
+        """Point a pull request at another branch that exists."""
 
     def report_check(
         self, commit: str, name: str, state: CheckState, *, description: str = "", log: str = ""

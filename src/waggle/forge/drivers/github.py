@@ -6,7 +6,7 @@ asks for what it needs in every round, and keeps its URLs stable so that their E
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from typing import Literal
 from urllib.parse import quote
@@ -43,6 +43,8 @@ GRAPHQL_AGE_S_MAX = 3600
 
 _OLDEST_FIRST = {"sort": "created", "direction": "asc"}
 """With this order, a new item changes only the last page."""
+_DISPLAY_NAMES = {"copilot-pull-request-reviewer[bot]": "copilot"}
+"""The apps that GitHub's pages show under another name than their login."""
 _REVIEW_STATES: dict[str, Literal["approved", "changes_requested", "commented"]] = {
     "APPROVED": "approved", "CHANGES_REQUESTED": "changes_requested", "COMMENTED": "commented",
 }  # fmt: skip
@@ -184,6 +186,19 @@ class GitHubDriver(HttpDriver):
         path = f"{self._repo}/issues/{item.number}/labels"
         self._client.send("POST", path, object, {"labels": [name]})
 
+    def remove_label(self, item: Issue | PullRequest, name: str) -> None:
+        path = f"{self._repo}/issues/{item.number}/labels/{quote(name, safe='')}"
+        self._send_unless_refused(404, "DELETE", path)
+
+    def _send_unless_refused(
+        self, harmless_status: int, method: str, path: str, body: object = None
+    ) -> None:
+        try:
+            self._client.send(method, path, object, body)
+        except ForgeError as error:
+            if error.status != harmless_status:
+                raise
+
     # --- issues ----------------------------------------------------------------------------------
 
     def list_issues(self, label: str) -> list[Issue]:
@@ -245,9 +260,15 @@ class GitHubDriver(HttpDriver):
             for other in others
         ]
 
+    def _list_events(self, issue: Issue) -> list[api.IssueEvent]:
+        return self._client.get_pages(f"{self._repo}/issues/{issue.number}/events", api.IssueEvent)
+
+    def find_reopening_ms(self, issue: Issue) -> int:
+        reopenings = (event for event in self._list_events(issue) if event.event == "reopened")
+        return max((to_ms(event.created_at) for event in reopenings), default=0)
+
     def get_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
-        path = f"{self._repo}/issues/{issue.number}/events"
-        events = self._client.get_pages(path, api.IssueEvent)
+        events = self._list_events(issue)
         labelings = [
             event
             for event in events
@@ -314,8 +335,8 @@ class GitHubDriver(HttpDriver):
 
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
         owner = self._repository.full_name.partition("/")[0]
-        pulls = self._list_own_pull_requests(state="all", head=f"{owner}:{branch}", base=base)
-        return [pull for pull in pulls if (pull.branch, pull.base) == (branch, base)]
+        pulls = self._list_own_pull_requests(state="all", head=f"{owner}:{branch}")
+        return [pull for pull in pulls if pull.branch == branch and base in {"", pull.base}]
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool
@@ -343,33 +364,49 @@ class GitHubDriver(HttpDriver):
     def close_pull_request(self, pull: PullRequest) -> None:
         self._client.send("PATCH", f"{self._repo}/pulls/{pull.number}", object, {"state": "closed"})
 
-    def list_reviews(self, pull: PullRequest) -> list[Review]:
+    def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
         path = f"{self._repo}/pulls/{pull.number}"
         reviews = _drop_dismissed_reviews(self._client.get_pages(f"{path}/reviews", api.Review))
-        requests = {
+        # `author_association` does not say: a member or a collaborator may only read.
+        official = {
             review.id
             for review in reviews
-            if review.state == "CHANGES_REQUESTED" and self.can_write(get_login(review.user))
+            if _is_listed(get_login(review.user), trusted) or self.can_write(get_login(review.user))
         }
-        comments = self._client.get_pages(f"{path}/comments", api.ReviewComment) if requests else []
+        found = self._client.get_pages(f"{path}/comments", api.ReviewComment) if official else []
+        comments = [comment for comment in found if comment.pull_request_review_id in official]
+        resolved = self._list_resolved_threads(pull) if comments else []
         return [
             Review(
                 id=str(review.id),
                 author=get_login(review.user),
                 state=_REVIEW_STATES[review.state],
                 body=review.body or "",
-                # `author_association` does not say: a member or a collaborator may only read.
-                is_official=self.can_write(get_login(review.user)),
+                is_official=review.id in official,
                 comments=tuple(
-                    ReviewComment(
-                        body=item.body, path=item.path, line=item.line or item.original_line
-                    )
-                    for item in comments
-                    if item.pull_request_review_id == review.id and review.id in requests
+                    _convert_review_comment(comment, resolved)
+                    for comment in comments
+                    if comment.pull_request_review_id == review.id
                 ),
+                created_ms=to_ms(review.submitted_at),
             )
             for review in reviews
         ]
+
+    def _list_resolved_threads(self, pull: PullRequest) -> list[int]:
+        # The comment or review that sends earlier comments to an agent moves the time of update.
+        return self._client.recall(
+            f"resolved {pull.number}",
+            pull.updated_ms,
+            list[int],
+            lambda: graphql.list_resolved_threads(self._client, pull.number),
+        )
+
+    def request_review(self, pull: PullRequest, logins: Sequence[str]) -> None:
+        path = f"{self._repo}/pulls/{pull.number}/requested_reviewers"
+        # GitHub rejects the whole list if it has the author, most apps or a former collaborator.
+        for login in logins:
+            self._send_unless_refused(422, "POST", path, {"reviewers": [login]})
 
     # --- CI --------------------------------------------------------------------------------------
 
@@ -387,6 +424,15 @@ class GitHubDriver(HttpDriver):
         description = "".join(char if char <= "\uffff" else "?" for char in status.description)
         fields = {"context": status.name, "state": status.state, "description": description}
         self._client.send("POST", f"{self._repo}/statuses/{pull.head}", object, fields)
+
+
+def _is_listed(login: str, names: Collection[str]) -> bool:
+    """Return whether `names` has `login`, or the name under which GitHub shows that app.
+
+    Only the owner of an account can give its name to an app.
+    """
+    spellings = {login, login.removesuffix(graphql.BOT_SUFFIX), _DISPLAY_NAMES.get(login, login)}
+    return any(name.casefold() in map(str.casefold, spellings) for name in names if name)
 
 
 def _drop_dismissed_reviews(reviews: list[api.Review]) -> list[api.Review]:
@@ -430,6 +476,20 @@ def _convert_comment(comment: api.Comment) -> Comment:
     )
 
 
+def _convert_review_comment(comment: api.ReviewComment, resolved: Collection[int]) -> ReviewComment:
+    start_line = comment.start_line if comment.line else comment.original_start_line
+    return ReviewComment(
+        id=str(comment.id),
+        body=comment.body,
+        path=comment.path,
+        line=None if comment.subject_type == "file" else comment.line or comment.original_line,
+        # A range from a deleted line to an added one has numbers from two versions of the file.
+        start_line=start_line if comment.start_side in {None, comment.side} else None,
+        side="old" if comment.side == "LEFT" else "new",
+        is_resolved=(comment.in_reply_to_id or comment.id) in resolved,
+    )
+
+
 def _convert_pull(pull: api.PullRequest) -> PullRequest:
     source, target = pull.head.repo, pull.base.repo
     return PullRequest(
@@ -446,6 +506,7 @@ def _convert_pull(pull: api.PullRequest) -> PullRequest:
         is_from_fork=source is None or target is None or source.full_name != target.full_name,
         # Until the merge, this field names a test merge that is on no branch.
         merge_commit=(pull.merge_commit_sha or "") if pull.merged_at else "",
+        merged_ms=to_ms(pull.merged_at),
         labels=tuple(label.name for label in pull.labels),
         updated_ms=to_ms(pull.updated_at),
     )

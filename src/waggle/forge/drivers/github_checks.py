@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import TypeVar
 
 import msgspec
 
-from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.drivers import github_types as api
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, Params
@@ -23,9 +21,10 @@ _STATE_BY_RESULT: dict[str | None, CheckState] = {
     # Actions also reports a job that exceeds its `timeout-minutes` as cancelled.
     "cancelled": "failure",
 }  # fmt: skip
-"""Anything else is pending, including `action_required`, which waits for a person."""
-_STATES_WORST_FIRST = ("failure", "pending", "success")
-_LOG_TIMESTAMP = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ", re.MULTILINE)
+"""Anything else is pending."""
+_WAITING_FOR_PERSON = frozenset({"waiting", "action_required", "stale"})
+"""The statuses and conclusions of an environment's gate, an unapproved run and an abandoned one."""
+_STATES_BEST_FIRST = ("success", "pending", "failure")
 
 
 class CheckReader:
@@ -43,7 +42,7 @@ class CheckReader:
             f"{self._repo}/commits/{commit}/status", api.Status, field="statuses"
         )
         checks = [*map(_convert_status, statuses), *self._list_runs(commit)]
-        checks.sort(key=lambda check: _STATES_WORST_FIRST.index(check.state), reverse=True)
+        checks.sort(key=_rank_check)
         by_name = {check.name: check for check in checks}
         return [by_name[name] for name in sorted(by_name)]
 
@@ -52,18 +51,16 @@ class CheckReader:
         kind, _, number = check.log_id.partition(":")
         if kind == "job":
             try:
-                log = self._client.read_log(f"{self._repo}/actions/jobs/{number}/logs")
+                return self._client.read_log(f"{self._repo}/actions/jobs/{number}/logs")
             except ForgeError as error:
                 if error.failure != "missing_scope":
                     raise
                 return ""  # The failure is still worth reporting without its log.
-            return _LOG_TIMESTAMP.sub("", log)
         if kind != "run":
             return ""
         run = self._client.get_optional(f"{self._repo}/check-runs/{number}", api.CheckRun)
         output = run.output if run else api.CheckOutput()
-        report = "\n\n".join(filter(None, (output.summary, output.text)))
-        return report.encode()[-CHECK_LOG_BYTES_MAX:].decode(errors="ignore")
+        return self._client.redact_token("\n\n".join(filter(None, (output.summary, output.text))))
 
     def _list_runs(self, commit: str) -> list[CiCheck]:
         path = f"{self._repo}/commits/{commit}/check-runs"
@@ -83,9 +80,10 @@ class CheckReader:
             # A fine-grained token cannot be given access to the check runs of a private repository.
             runs = [job for workflow in current for job in self._list_jobs(workflow)]
         runs = [run for run in runs if _get_suite_id(run) not in superseded]
-        checks = [_convert_run(run) for run in runs]
-        return checks + [
-            _convert_workflow(workflow) for workflow in current if _adds_to_jobs(workflow, runs)
+        return [_convert_run(run) for run in runs] + [
+            _convert_result(workflow.name or workflow.path, workflow)
+            for workflow in current
+            if _adds_to_jobs(workflow, runs)
         ]
 
     def _list_if_allowed(
@@ -114,6 +112,11 @@ class CheckReader:
 
 def _get_state(result: str | None) -> CheckState:
     return _STATE_BY_RESULT.get(result, "pending")
+
+
+def _rank_check(check: CiCheck) -> tuple[int, bool]:
+    """Return a key that puts the worst check last, and a failed job after a cancelled one."""
+    return _STATES_BEST_FIRST.index(check.state), not (check.is_cancelled or check.needs_person)
 
 
 def _get_suite_id(run: api.CheckRun) -> int | None:
@@ -146,19 +149,19 @@ def _convert_status(status: api.Status) -> CiCheck:
 
 def _convert_run(run: api.CheckRun) -> CiCheck:
     is_job = run.app is not None and run.app.slug == ACTIONS_APP
+    log_id = f"{'job' if is_job else 'run'}:{run.id}"
+    return _convert_result(run.name, run, run.output.title, log_id)
+
+
+def _convert_result(
+    name: str, run: api.CheckRun | api.WorkflowRun, title: str | None = None, log_id: str = ""
+) -> CiCheck:
     return CiCheck(
-        name=run.name,
+        name=name,
         state=_get_state(run.conclusion),
-        description=run.output.title or _describe_conclusion(run.conclusion),
+        description=title or _describe_conclusion(run.conclusion),
         url=run.html_url or "",
-        log_id=f"{'job' if is_job else 'run'}:{run.id}",
-    )
-
-
-def _convert_workflow(workflow: api.WorkflowRun) -> CiCheck:
-    return CiCheck(
-        name=workflow.name or workflow.path,
-        state=_get_state(workflow.conclusion),
-        description=_describe_conclusion(workflow.conclusion),
-        url=workflow.html_url,
+        log_id=log_id,
+        needs_person=(run.conclusion or run.status) in _WAITING_FOR_PERSON,
+        is_cancelled=run.conclusion == "cancelled",
     )

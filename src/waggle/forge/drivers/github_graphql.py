@@ -1,4 +1,4 @@
-"""What only GitHub's GraphQL API offers: edits of an issue, the draft state and an app's login."""
+"""What only GitHub's GraphQL API offers: edits, resolved threads, drafts and an app's login."""
 
 from __future__ import annotations
 
@@ -24,6 +24,16 @@ query($owner: String!, $name: String!, $number: Int!) {
     issue(number: $number) {
       lastEditedAt
       userContentEdits(first: 100) { totalCount nodes { editedAt editor { __typename login } } }
+    }
+  }
+}"""
+THREADS_QUERY = """
+query($owner: String!, $name: String!, $number: Int!) {
+  repository(owner: $owner, name: $name) {
+    pullRequest(number: $number) {
+      reviewThreads(first: 100) {
+        nodes { isResolved comments(first: 1) { nodes { fullDatabaseId } } }
+      }
     }
   }
 }"""
@@ -125,6 +135,21 @@ def list_body_editors(client: HttpClient, number: int, since: datetime) -> list[
     # GitHub keeps 100 revisions, so someone could push an edit out of the history.
     is_complete = len(edits) == history.total_count < 100
     return editors if editors and is_complete else [*editors, ""]
+
+
+def list_resolved_threads(client: HttpClient, number: int) -> list[int]:
+    """Return the first comment of each thread of a pull request that is known to be resolved."""
+    owner, _, name = client.location.repository.partition("/")
+    variables = {"owner": owner, "name": name, "number": number}
+    try:
+        data = _run_document(client, "list the threads", THREADS_QUERY, variables, dict[str, Any])
+        return [
+            int(thread["comments"]["nodes"][0]["fullDatabaseId"])
+            for thread in data["repository"]["pullRequest"]["reviewThreads"]["nodes"]
+            if thread["isResolved"]
+        ]
+    except (ForgeError, LookupError, TypeError, ValueError):
+        return []  # It is better to repeat a resolved comment than to hold back the review.
 
 
 def _format_login(actor: _Actor | None) -> str:

@@ -145,8 +145,16 @@ class ReviewComment(Model, frozen=True):
     pull_request_review_id: int | None
     body: str
     path: str
+    id: int = 0
+    in_reply_to_id: int | None = None
+    """The first comment of the thread."""
     line: int | None = None
+    start_line: int | None = None
     original_line: int | None = None
+    original_start_line: int | None = None
+    side: str | None = None
+    start_side: str | None = None
+    subject_type: str | None = None
 
 
 class Status(Model, frozen=True):
@@ -185,6 +193,7 @@ class CheckRun(Model, frozen=True):
     name: str
     conclusion: str | None
     html_url: str | None
+    status: str | None = None
     output: CheckOutput = CheckOutput()
     check_suite: CheckSuite | None = None
     app: App | None = None
@@ -198,5 +207,6 @@ class WorkflowRun(Model, frozen=True):
     event: str
     conclusion: str | None
     html_url: str
+    status: str | None = None
     name: str | None = None
     check_suite_id: int | None = None

@@ -42,6 +42,23 @@ def check_lengths(body: Json) -> None:
             raise make_validation_error(message=f"{name} is too long")
 
 
+def select_runs(request: Request, suite: Suite) -> list[Json]:
+    """Apply the `filter` parameter, which is `latest` by default."""
+    return suite.runs + (suite.replaced_runs if request.query.get("filter") == "all" else [])
+
+
+def summarize_workflow(suite: Suite) -> Json:
+    """Return the status of a workflow run, and its conclusion once every job has ended."""
+    statuses = {run["status"] for run in suite.runs}
+    conclusions = [run["conclusion"] for run in suite.runs] or [suite.conclusion]
+    if None in conclusions:
+        return {"status": "waiting" if "waiting" in statuses else "in_progress", "conclusion": None}
+    if suite.runs and set(conclusions) <= {"success", "skipped", "neutral"}:
+        return {"status": "completed", "conclusion": "success"}
+    worst = max(conclusions, key=lambda value: (value == "failure", value != "success"))
+    return {"status": "completed", "conclusion": worst}
+
+
 class GitHubApi:
     """Handles requests on behalf of `login`, which the guard sets for each request."""
 
@@ -64,6 +81,7 @@ class GitHubApi:
             f"GET {ISSUE}": lambda request: Response(200, self.render_issue(self.find(request))),
             f"PATCH {ISSUE}": self.update_issue,
             f"POST {ISSUE}/labels": self.add_labels,
+            f"DELETE {ISSUE}/labels/{{name}}": self.remove_label,
             f"GET {ISSUE}/events": self.serve_list("events"),
             f"GET {ISSUE}/comments": self.serve_list("comments"),
             f"POST {ISSUE}/comments": self.create_comment,
@@ -76,6 +94,7 @@ class GitHubApi:
             f"PATCH {PULL}": self.update_pull,
             f"GET {PULL}/reviews": self.serve_list("reviews"),
             f"GET {PULL}/comments": self.serve_list("review_comments"),
+            f"POST {PULL}/requested_reviewers": self.request_reviewers,
             f"GET {REPO}/commits/{{ref}}/status": self.get_combined_status,
             f"POST {REPO}/statuses/{{sha}}": self.create_status,
             f"GET {REPO}/commits/{{ref}}/check-runs": self.list_check_runs,
@@ -145,6 +164,13 @@ class GitHubApi:
         item = self.find(request)
         for name in request.body["labels"]:
             self.state.add_label(item, name, self.login)
+        return Response(200, [{"name": label} for label in item.labels])
+
+    def remove_label(self, request: Request) -> Response:
+        item, label = self.find(request), self.state.find_label(request.params["name"])
+        if label not in item.labels:
+            raise make_error(404, "Label does not exist")
+        self.state.remove_label(item, label, self.login)
         return Response(200, [{"name": label} for label in item.labels])
 
     # --- issues ----------------------------------------------------------------------------------
@@ -270,6 +296,15 @@ class GitHubApi:
             self.state.set_open(item, is_open=request.body["state"] == "open")
         return Response(200, self.render_full_pull(item))
 
+    def request_reviewers(self, request: Request) -> Response:
+        item, logins = self.find(request), request.body["reviewers"]
+        # One such login fails the whole request. The description gives these errors no body.
+        if item.author in logins or not set(logins) <= self.state.roles.keys():
+            raise HttpError(422)
+        item.requested_reviewers = sorted({*item.requested_reviewers, *logins})
+        self.state.touch(item)
+        return Response(201, self.render_pull(item))
+
     # --- CI --------------------------------------------------------------------------------------
 
     def get_combined_status(self, request: Request) -> Response:
@@ -299,7 +334,7 @@ class GitHubApi:
             self.render_check_run(suite, run)
             for suite in self.state.suites
             if suite.commit == request.params["ref"]
-            for run in suite.runs
+            for run in select_runs(request, suite)
         ]
         return respond_with_page(request, runs, "check_runs")
 
@@ -311,21 +346,21 @@ class GitHubApi:
         raise make_error(404)
 
     def list_workflow_runs(self, request: Request) -> Response:
-        runs = []
-        for suite in self.state.suites:
-            if (suite.commit, suite.app) == (request.query["head_sha"], "github-actions"):
-                conclusions = [run["conclusion"] for run in suite.runs] or [suite.conclusion]
-                worst = min(conclusions, key=lambda value: (bool(value), value == "success"))
-                runs.append({
-                    "id": suite.id, "check_suite_id": suite.id, "name": suite.workflow,
-                    "path": f".github/workflows/{suite.workflow}.yml", "event": "pull_request",
-                    "status": "completed" if worst else "in_progress", "conclusion": worst,
-                })  # fmt: skip
+        runs = [
+            {
+                "id": suite.id, "check_suite_id": suite.id, "name": suite.workflow,
+                "path": f".github/workflows/{suite.workflow}.yml", "event": "pull_request",
+                **summarize_workflow(suite),
+            }
+            for suite in self.state.suites
+            if (suite.commit, suite.app) == (request.query["head_sha"], "github-actions")
+        ]  # fmt: skip
         return respond_with_page(request, runs[::-1], "workflow_runs")
 
     def list_jobs(self, request: Request) -> Response:
         [suite] = [item for item in self.state.suites if item.id == int(request.params["run_id"])]
-        jobs = [{name: run[name] for name in run.keys() - {"output"}} for run in suite.runs]
+        runs = select_runs(request, suite)
+        jobs = [{name: run[name] for name in run.keys() - {"output"}} for run in runs]
         return respond_with_page(request, jobs, "jobs")
 
     def redirect_to_log(self, request: Request) -> Response:
@@ -356,6 +391,17 @@ class GitHubApi:
                 "userContentEdits": {"totalCount": len(item.edits), "nodes": item.edits[:100]},
             }
             return Response(200, {"data": {"repository": {"issue": issue}}})
+        if "reviewThreads" in query:
+            threads = [
+                {
+                    "isResolved": comment["id"] in item.resolved_threads,
+                    "comments": {"nodes": [{"fullDatabaseId": str(comment["id"])}]},  # a BigInt
+                }
+                for comment in item.review_comments
+                if "in_reply_to_id" not in comment
+            ]
+            pull = {"reviewThreads": {"nodes": threads[:100]}}
+            return Response(200, {"data": {"repository": {"pullRequest": pull}}})
         [mutation] = re.findall("convertPullRequestToDraft|markPullRequestReadyForReview", query)
         item.is_draft = mutation == "convertPullRequestToDraft"
         self.state.touch(item)

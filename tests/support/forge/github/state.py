@@ -48,6 +48,9 @@ class Item:
     merge_commit: str = ""
     reviews: list[Json] = field(default_factory=list)
     review_comments: list[Json] = field(default_factory=list)
+    resolved_threads: set[int] = field(default_factory=set)
+    """The first comment of each. The REST API shows nothing of this."""
+    requested_reviewers: list[str] = field(default_factory=list)
 
 
 @dataclass(kw_only=True)
@@ -61,6 +64,8 @@ class Suite:
     conclusion: str | None = None
     """The result of a workflow run that has no jobs."""
     runs: list[Json] = field(default_factory=list)
+    replaced_runs: list[Json] = field(default_factory=list)
+    """The earlier attempts of jobs that were run again."""
 
 
 class GitHubState:
@@ -127,8 +132,9 @@ class GitHubState:
             item.body = str(body)
 
     def set_open(self, item: Item, *, is_open: bool) -> None:
-        item.is_open = is_open
-        self.touch(item)
+        if item.is_open != is_open:
+            item.is_open = is_open
+            self.add_event(item, "reopened" if is_open else "closed", OWNER)
 
     def add_comment(self, item: Item, body: str, author: str) -> Json:
         now = self.touch(item)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Self
@@ -14,7 +14,7 @@ import pytest
 from tests.support.forge.bare_repository import BareRepository
 from tests.support.forge.github.api import GitHubApi, make_error
 from tests.support.forge.github.guard import GRANTS, Guard
-from tests.support.forge.github.state import REPOSITORY, GitHubState, Suite, render_user
+from tests.support.forge.github.state import REPOSITORY, GitHubState, Json, Suite, render_user
 from tests.support.forge.openapi import load_description
 from tests.support.forge.server import FakeServer, Request, Response
 from tests.support.forge.world import LABEL, OUTSIDER, OWNER, REVIEWER, ReviewState
@@ -35,6 +35,17 @@ exit 1
 needs_description = pytest.mark.skipif(
     not DESCRIPTIONS.is_dir(), reason="GitHub's API description is missing; run `make test-all`"
 )
+
+
+def _render_comment(comment: ReviewComment) -> Json:
+    side = "LEFT" if comment.side == "old" else "RIGHT"
+    return {
+        "body": comment.body, "path": comment.path,
+        "subject_type": "line" if comment.line else "file",
+        "line": comment.line or 1, "original_line": comment.line or 1, "side": side,
+        "start_line": comment.start_line, "original_start_line": comment.start_line,
+        "start_side": side if comment.start_line else None,
+    }  # fmt: skip
 
 
 class GitHubWorld:
@@ -169,6 +180,11 @@ class GitHubWorld:
         author: str = REVIEWER,
         comments: Sequence[ReviewComment] = (),
     ) -> None:
+        self._add_review(number, state, body, author, map(_render_comment, comments))
+
+    def _add_review(
+        self, number: int, state: ReviewState, body: str, author: str, comments: Iterable[Json]
+    ) -> None:
         with self.server.lock:
             self.state.follow_branches()
             pull, review_id = self.state.items[number], next(self.state.ids)
@@ -176,11 +192,30 @@ class GitHubWorld:
                 "id": review_id, "user": render_user(author), "state": state.upper(), "body": body,
                 "commit_id": pull.head, "submitted_at": self.state.touch(pull),
             })  # fmt: skip
-            pull.review_comments += [
-                {"pull_request_review_id": review_id, "body": comment.body, "path": comment.path}
-                | ({"line": comment.line, "original_line": comment.line} if comment.line else {})
-                for comment in comments
-            ]
+            shared = {"pull_request_review_id": review_id, "user": render_user(author)}
+            for comment in comments:
+                pull.review_comments.append(comment | shared | {"id": next(self.state.ids)})
+            if author in pull.requested_reviewers:
+                pull.requested_reviewers.remove(author)
+
+    def reply_to_review_comment(
+        self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
+    ) -> None:
+        """Add a reply, which GitHub wraps in a review of its own."""
+        comments = self.state.items[number].review_comments
+        [first] = [comment for comment in comments if comment["id"] == int(comment_id)]
+        reply = first | {"body": body, "in_reply_to_id": first["id"]}
+        self._add_review(number, "commented", "", author, [reply])
+
+    def resolve_review_comment(self, number: int, comment_id: str) -> None:
+        self.state.items[number].resolved_threads.add(int(comment_id))
+
+    def list_requested_reviewers(self, number: int) -> list[str]:
+        return list(self.state.items[number].requested_reviewers)
+
+    def change_base(self, number: int, base: str) -> None:
+        self.state.items[number].base = base
+        self.state.add_event(self.state.items[number], "base_ref_changed", OWNER)
 
     def merge_pull_request(self, number: int) -> None:
         with self.server.lock:
@@ -201,14 +236,18 @@ class GitHubWorld:
         self.state.suites.append(suite)
         return suite
 
-    def add_run(self, suite: Suite, name: str, conclusion: str | None, **output: str) -> int:
-        """Add a check run to `suite`, replacing one of the same name, and return its ID."""
-        run_id = next(self.state.ids)
+    def add_run(self, suite: Suite, name: str, result: str | None, **output: str) -> int:
+        """Add a check run to `suite`, replacing one of the same name, and return its ID.
+
+        `result` is a conclusion, `waiting` for a job behind a gate, or None for one that runs.
+        """
+        run_id, conclusion = next(self.state.ids), None if result == "waiting" else result
         run = {
             "id": run_id, "name": name, "conclusion": conclusion, "output": output,
-            "status": "completed" if conclusion else "in_progress",
+            "status": "completed" if conclusion else result or "in_progress",
             "html_url": f"{self.server.url}/{REPOSITORY}/runs/{run_id}",
         }  # fmt: skip
+        suite.replaced_runs += [other for other in suite.runs if other["name"] == name]
         suite.runs = [*(other for other in suite.runs if other["name"] != name), run]
         return run_id
 
