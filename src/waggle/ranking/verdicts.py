@@ -72,6 +72,8 @@ class Verdict(Model, frozen=True, kw_only=True):
     """Whether `proving_tests` do not build without the change, as opposed to failing."""
     is_untested: bool = False
     """Whether it needs review because tests did not run on it, or did not see its change."""
+    commands: Names = ()
+    """The test commands that ran on the candidate. Earlier versions did not record them."""
 
     @property
     def is_accepted(self) -> bool:

@@ -480,6 +480,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     return replace(
         verdict,
         already_failing=_limit_names(already_failing),
+        commands=_limit_names(own.commands, sort=False),
         test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
         approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
     )

@@ -8,6 +8,7 @@ ids           entry ids, replica ids and the hash chain
 keep_awake    preventing sleep during unattended work
 local_time    local times of day, across daylight-saving changes
 markdown      escaping untrusted text for Markdown
+inert_markdown  an agent's Markdown, with its layout but without side effects
 memory        giving freed memory back to the operating system
 model         the base class of result types
 parsing       reading and parsing outside input within limits

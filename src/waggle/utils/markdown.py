@@ -19,16 +19,27 @@ _CLOSING_KEYWORD = re.compile(
     re.IGNORECASE,
 )
 """The first letter of a word with which GitHub, GitLab or Gitea closes the issue that follows."""
-_PLAIN_CLOSING_KEYWORD = re.compile(
+_KEYWORD = (
     r"(?<![a-z0-9])(?:clos(?:e[sd]?|ing)|fix(?:e[sd]|ing)?|resolv(?:e[sd]?|ing)"
     r"|implement(?:s|ed|ing)?|reopen(?:s|ed)?)"
-    r"(?=[:\s]+(?:issues?\s+)?(?:[\w./-]{0,200}[#!]\d|gh-\d|\[issue:|https?://))",
+)
+_PLAIN_CLOSING_KEYWORD = re.compile(
+    _KEYWORD + r"(?=[:\s]+(?:issues?\s+)?(?:[\w./-]{0,200}[#!]\d|gh-\d|\[issue:|https?://))",
     re.IGNORECASE,
 )
 _SKIP_CI = re.compile(
     r"\[((?:skip|no)[ _-](?:ci|actions)|(?:ci|actions)[ _-]skip)\]|^(skip-checks):",
     re.IGNORECASE | re.MULTILINE,
 )
+_SOURCE_TRIGGER = re.compile(
+    rf"(?={_KEYWORD}[:\s*`>(\\-]+(?:issues?\s+)?"
+    r"(?:[\w./\\-]{0,200}[#!]\d|https?://|\[issue:|[a-z]\w{0,30}-\d)"
+    rf"|<!-- waggle:|^/[a-z_]+(?!\S)|{_SKIP_CI.pattern}).",
+    re.IGNORECASE | re.MULTILINE,
+)
+"""The first character of what acts even in code, because something searches the source for it."""
+_WIKI_LINK = re.compile(r"\[(?=\\\[)")
+"""Gitea turns `[[a.png]]` into an image after it has rendered the Markdown."""
 
 
 def escape_markdown(text: str) -> str:
@@ -40,9 +51,14 @@ def escape_markdown(text: str) -> str:
     line = _ENTITY_START.sub("&amp;", sanitize_line(text, len(text) + 1).strip())
     line = _INLINE_SYNTAX.sub(r"\\\g<0>", line.replace("<", "&lt;").replace(">", "&gt;"))
     line = _BLOCK_START.sub(r"\g<0>\\", line)
-    for trigger in (_CLOSING_KEYWORD, _MENTION):
+    for trigger in (_CLOSING_KEYWORD, _MENTION, _WIKI_LINK):
         line = trigger.sub(rf"\g<0>{_ZERO_WIDTH_SPACE}", line)
     return line
+
+
+def disarm_source(markdown: str) -> str:
+    """Break up the closing keywords, commands and markers in `markdown`, also within code."""
+    return _SOURCE_TRIGGER.sub("\\g<0>\u200b", markdown)
 
 
 def disarm_plain_text(text: str) -> str:

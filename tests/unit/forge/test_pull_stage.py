@@ -166,7 +166,7 @@ def test_approval_ends_the_draft_and_keeps_what_people_wrote(
         "Mine",
     )
     assert (pull.body[:5], pull.body[-7:]) == ("Note\n", "\nThanks")
-    assert "approved by the operator" in pull.body
+    assert "The person who runs waggle has approved it." in pull.body
 
 
 def test_foreign_branch_blocks_only_its_own_issue(device: Device, forge: MemoryForge) -> None:

@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable
 
 import msgspec
+from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
@@ -542,6 +543,9 @@ class AttemptRunner:
             self._emit(
                 "warning", message="dropped the commit message because it may contain a secret"
             )
+        changes = final_message.find_change_summary(self._read_final_message())
+        summary = report.summary or reports.sanitize_commit_message(self.space, changes)
+        report = replace(report, summary=summary)
         return reports.build_claims(report, self.conversation.tokens, message or None)
 
     def _record_run_end(

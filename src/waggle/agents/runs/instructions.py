@@ -2,11 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from waggle.agents import command_lines
-from waggle.clients.output.final_message import COMMIT_MARKER, QUESTION_MARKER
+from waggle.clients.output.final_message import CHANGES_MARKER, COMMIT_MARKER, QUESTION_MARKER
 from waggle.sandbox.service_spec import Services
+from waggle.space import LocalSpace
+from waggle.state.forge import read_issue_links
+from waggle.testrunner.commit_files import CommitFiles
+from waggle.view.trust import get_trusted_replicas
+
+TEMPLATE_CHARS_MAX = 3000
+"""A longer template leaves no room for answers in a commit message."""
+_TEMPLATE_PATH = re.compile(
+    r"(?i)(\.\w+/|docs/)?(pull_request_template(\.md|\.txt)?"
+    r"|(pull_request_template|merge_request_templates)/default\.md)"
+)
 
 
 def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
@@ -33,6 +45,31 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         ),
     ]
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
+
+
+def describe_pull_request(space: LocalSpace, task: str, spec: str, base: str) -> str:
+    """Return what the agent `spec` has to know if `task` becomes a pull request, or else "".
+
+    A plain command line is told only if the commit `base` has a template for pull requests.
+    """
+    db = space.refresh_view()
+    if task not in read_issue_links(db, get_trusted_replicas(db, space.replica)):
+        return ""
+    files = CommitFiles(space.repository, base)
+    path = next(filter(_TEMPLATE_PATH.fullmatch, files.entries), "")
+    text = (
+        f"\n\nYour commit message, after a line `{COMMIT_MARKER}`, becomes the title and the "
+        "Markdown description of a pull request. It must describe the whole change, also when you "
+        "revise it. After feedback, tell the reviewer what you changed in one paragraph before "
+        f"that line, starting with `{CHANGES_MARKER}`."
+    )
+    if not path:
+        return text if command_lines.resolve_agent_spec(spec).output_format else ""
+    template = files.read_text(path)[:TEMPLATE_CHARS_MAX].strip().replace("\n", "\n> ")
+    return (
+        f"{text} As the body of the commit message, fill in the repository's template, {path}. "
+        f"Leave out its HTML comments, and tick only what you did.\n\n> {template}"
+    )
 
 
 def describe_services(command: command_lines.AgentCommand, services: Services | None) -> str:

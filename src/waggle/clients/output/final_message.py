@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from waggle.utils.text import replace_control_chars
 
 QUESTION_MARKER = "QUESTION:"
+CHANGES_MARKER = "CHANGED THIS TIME:"
 COMMIT_MARKER = "COMMIT MESSAGE:"
 MESSAGE_CHARS_MAX = 64 * 1024
 PLAIN_LINES_MAX = 400
@@ -119,6 +120,12 @@ def find_marked_question(message: str) -> str:
             if not _NOTHING.fullmatch(first_line or question):
                 return question
     return ""
+
+
+def find_change_summary(message: str) -> str:
+    """Return the last paragraph that starts with `CHANGES_MARKER`, without it, or ""."""
+    pattern = rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W*COMMIT MESSAGE|\Z)"
+    return "".join(re.findall(pattern, message)[-1:]).strip()
 
 
 def contains_question(message: str, *, has_work: bool = False) -> bool:

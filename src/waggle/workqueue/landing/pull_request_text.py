@@ -10,17 +10,28 @@ from collections.abc import Iterable, Iterator, Sequence
 from waggle.log.entry import format_writer
 from waggle.ranking import finding_text
 from waggle.ranking.findings import RankingFinding, RivalFailure
-from waggle.ranking.verdicts import NAMES_MAX, format_verdict, iter_evidence_lines
+from waggle.ranking.verdicts import NAMES_MAX, NO_PROOF_REASON, Verdict, format_verdict_label
 from waggle.space import LocalSpace
 from waggle.state.runs import list_run_usage
 from waggle.state.tasks import find_task
+from waggle.utils.inert_markdown import format_code_span, render_inert_markdown
 from waggle.utils.markdown import escape_markdown
-from waggle.utils.text import format_count, format_test_names, shorten_id
+from waggle.utils.text import format_count, format_test_name, format_test_names, shorten_id
+from waggle.workqueue.integration.commit_message import clean_message
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling import leaderboard
 
 FAILURES_SHOWN = 3
 """A table has at most this many candidates, and this many failing tests of each."""
+NAMES_SHOWN = 10
+CANDIDATES_SHOWN = 10
+_VERDICT_SENTENCES = {
+    "unverified": "**No test shows that it works**, because none fails without it",
+    "no_code_change": "No test shows that it works",
+    "needs_review": "**The tests cannot vouch for it**",
+    "needs_input": "**The agent has an open question**",
+    "failed": "**It failed waggle's checks**",
+}
 
 
 def build_pull_request_text(
@@ -37,8 +48,18 @@ def build_pull_request_text(
         title = escape_markdown(task.title if task else "")
         paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
     for queued, finding in load_findings_by_risk(space, queue, candidates):
-        paragraphs += _describe_candidate(space, queued, finding)
+        paragraphs += [
+            *describe_change(queue, queued, has_heading=True),
+            *_quote_prompt(space, queued),
+            *describe_evidence(queued, finding),
+            f"Details:\n\n{format_fact_list(list_candidate_facts(space, queue, queued, finding))}",
+        ]
     return "\n\n".join(paragraphs) + "\n"
+
+
+def _quote_prompt(space: LocalSpace, candidate: QueuedCandidate) -> list[str]:
+    lines = (find_task(space.refresh_view(), candidate.task).body.prompt or "").splitlines()
+    return ["\n".join(f"> {escape_markdown(line)}" for line in lines)] if lines else []
 
 
 def load_findings_by_risk(
@@ -53,16 +74,12 @@ def load_findings_by_risk(
 
 
 def describe_finding(finding: RankingFinding) -> Iterator[str]:
-    """Yield paragraphs with the line, the level and a table of the assertions side by side."""
-    reason = finding.review_reason and f"the reviewer's reason: {finding.review_reason}"
-    lines = (finding.line, finding_text.format_agreement(finding), reason)
-    yield from (escape_markdown(line) for line in lines if line)
+    """Yield the reviewer's reason, and a table of the assertions side by side."""
+    if finding.review_reason:
+        yield f"The reviewing agent's reason: {escape_markdown(finding.review_reason)}"
     if groups := finding_text.group_failures_by_candidate(finding)[:FAILURES_SHOWN]:
         rows = (
-            [
-                escape_markdown(f"{shorten_id(first.candidate)} by {first.agent}")
-                for first, *_ in groups
-            ],
+            [escape_markdown(f"{first.agent}'s solution") for first, *_ in groups],
             ["---" for _ in groups],
             ["<br><br>".join(map(_format_failure, group[:FAILURES_SHOWN])) for group in groups],
         )
@@ -89,20 +106,65 @@ def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
     return "All tests pass."
 
 
-def _describe_candidate(
-    space: LocalSpace, candidate: QueuedCandidate, finding: RankingFinding
+def describe_change(
+    queue: QueueState, candidate: QueuedCandidate, *, has_heading: bool
 ) -> Iterator[str]:
-    task = find_task(space.refresh_view(), candidate.task)
-    yield f"## {escape_markdown(task.body.title)}"
-    if task.body.prompt:
-        yield "\n".join(f"> {escape_markdown(line)}" for line in task.body.prompt.splitlines())
+    """Yield the subject of the agent's commit message as a heading, if wanted, and its body."""
+    subject, body = split_message(queue, candidate)
+    yield from [f"## {escape_markdown(subject)}"] if has_heading else ()
+    yield from filter(None, [render_inert_markdown(body)])
+
+
+def split_message(queue: QueueState, candidate: QueuedCandidate) -> tuple[str, str]:
+    """Return the subject and the body of the agent's commit message, or else the task's title."""
+    subject, _, body = clean_message(candidate.message).partition("\n")
+    return subject or queue.tasks[candidate.task].title, body
+
+
+def describe_evidence(candidate: QueuedCandidate, finding: RankingFinding) -> Iterator[str]:
+    """Yield what the tests and other agents show about `candidate`, for any reader."""
+    verdict = candidate.verdict
+    lines = [*_describe_verdict(verdict)] if verdict else ["No test result is recorded for it."]
+    if candidate.approved:
+        lines.append("The person who runs waggle has approved it.")
+    if finding.kind != "none":
+        lines.append(f"Several agents tried this task. {escape_markdown(finding.line)}.")
+    else:
+        lines.append("No other agent's solution confirms it.")
+    yield "\n".join(f"- {line}" for line in lines)
     yield from describe_finding(finding)
-    facts = list_candidate_facts(space, candidate)
-    outcome = leaderboard.rank_candidates(space, task.id)
-    if others := len(outcome.places) - 1:
-        reason = "" if finding.line else f"; {outcome.said}"
-        facts.append(f"{format_count(others, 'other candidate')}{reason}")
-    yield format_fact_list(facts)
+
+
+def _describe_verdict(verdict: Verdict) -> Iterator[str]:
+    commands = " and ".join(map(format_code_span, verdict.commands))
+    if commands and not verdict.is_untested:
+        yield f"waggle ran {commands} on this change."
+    if verdict.proving_tests:
+        outcome = "Does not build" if verdict.proves_only_build else "Fails"
+        tests = _format_names(verdict.proving_tests)
+        yield f"{outcome} without this change, and passes with it: {tests}."
+    if verdict.kind != "verified":
+        # The reason of an unverified change may only repeat what the sentence says.
+        reason = verdict.reason.removeprefix(NO_PROOF_REASON).lstrip("; ")
+        yield _VERDICT_SENTENCES[verdict.kind] + (
+            f": {escape_markdown(reason)}." if reason else "."
+        )
+    for sentence, names in (
+        ("Tests that fail with this change", verdict.failing_tests),
+        ("Existing tests whose expectations it changes", verdict.changed_expectations),
+        ("Tests that fail with and without it", verdict.already_failing),
+        ("Tests that failed once and then passed", verdict.flaky_tests),
+        ("It edits existing test files", verdict.edited_tests),
+        ("It adds dependencies", verdict.added_packages),
+        ("It adds files that may be leftovers", verdict.stray_files),
+    ):
+        yield from [f"{sentence}: {_format_names(names)}."] if names else ()
+    yield from (f"Not tested: {escape_markdown(caveat)}." for caveat in verdict.caveats)
+
+
+def _format_names(names: Sequence[str]) -> str:
+    spans = [format_code_span(format_test_name(name)) for name in names[:NAMES_SHOWN]]
+    return ", ".join(spans) + (" and more" if len(names) > NAMES_SHOWN else "")
 
 
 def format_fact_list(facts: Iterable[str]) -> str:
@@ -121,17 +183,31 @@ def describe_task_cost(space: LocalSpace, task: str) -> str:
     return f"{cost}, and {unpriced} more without a reported cost" if unpriced else cost
 
 
-def list_candidate_facts(space: LocalSpace, candidate: QueuedCandidate) -> list[str]:
-    """Return the verdict, evidence and author of `candidate` as lines of unescaped text."""
-    facts = ["verdict: none recorded"]
-    if candidate.verdict is not None:
-        facts = [
-            f"verdict: {format_verdict(candidate.verdict)}",
-            *iter_evidence_lines(candidate.verdict),
-        ]
-    if candidate.approved or candidate.rejected:
-        facts.append(f"{'approved' if candidate.approved else 'rejected'} by the operator")
-    elif candidate.awaits_review:
-        facts.append("still awaiting review")
+def list_candidate_facts(
+    space: LocalSpace, queue: QueueState, candidate: QueuedCandidate, finding: RankingFinding
+) -> list[str]:
+    """Return the ids, the verdicts and the cost, which matter to waggle's users, unescaped."""
+    others = [item for item in queue.candidates.values() if item.task == candidate.task]
+    others.sort(key=lambda item: (item.id != candidate.id, -item.at))
+    facts = [
+        f"task {shorten_id(candidate.task)}: {queue.tasks[candidate.task].title}",
+        *(_summarize_candidate(space, item) for item in others[:CANDIDATES_SHOWN]),
+        f"and {len(others) - CANDIDATES_SHOWN} more" if len(others) > CANDIDATES_SHOWN else "",
+        finding.line if finding.kind == "none" and len(others) > 1 else "",
+        finding_text.format_agreement(finding),
+        f"tested on top of commit {candidate.base[:12]}",
+        describe_task_cost(space, candidate.task),
+    ]
+    return [*filter(None, facts)]
+
+
+def _summarize_candidate(space: LocalSpace, candidate: QueuedCandidate) -> str:
+    verdict = candidate.verdict
+    notes = (
+        format_verdict_label(verdict) if verdict else "no verdict",
+        verdict and verdict.approved_by and f"approved by {verdict.approved_by}",
+        "replaced by a revision" if candidate.is_superseded else candidate.rejected and "rejected",
+        candidate.awaits_review and "still awaiting review",
+    )
     author = format_writer(candidate.author, space.replica)
-    return [*facts, f"candidate {shorten_id(candidate.id)} by {author}"]
+    return f"candidate {shorten_id(candidate.id)} by {author}: {', '.join(filter(None, notes))}"

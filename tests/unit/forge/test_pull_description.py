@@ -1,0 +1,80 @@
+"""The title and text of a pull request, and what happens to people's edits of them."""
+
+import pytest
+from msgspec.structs import replace
+from tests.support.forge.devices import Device
+from tests.support.forge.memory import MemoryForge
+from tests.support.forge.pull_scenarios import get_only_pull
+from tests.unit.forge.test_pull_stage import device, forge
+
+from waggle.agents.runs.instructions import describe_pull_request
+from waggle.clients.output.final_message import find_change_summary
+from waggle.forge.model import PullRequest
+from waggle.forge.pull_description import describe_offer, has_old_evidence
+from waggle.forge.pull_model import BranchChange, Offer, OutdatedOffer
+from waggle.ranking.verdicts import Verdict, VerdictRecord
+
+__all__ = ["device", "forge"]
+
+
+def test_text_follows_the_evidence_but_never_replaces_an_edit(
+    device: Device, forge: MemoryForge
+) -> None:
+    def describe(offer: Offer, pull: PullRequest) -> PullRequest:
+        title, body = describe_offer(device.open_round(), offer, {task: issue}, pull)
+        return replace(pull, title=title, body=body)
+
+    def is_old(pull: PullRequest) -> bool:
+        return has_old_evidence(device.space, device.open_round().take_snapshot(), pull.body)
+
+    issue = forge.create_issue("Prices are wrong")
+    device.reconcile_cleanly()
+    task = device.get_task(issue).id
+    verdict = Verdict(kind="verified", proving_tests=("test_up",), commands=("make test",))
+    first = device.publish(issue, {"a": "a"}, verdict=verdict, message="Round up\n\n- one\n- two")
+    device.reconcile_cleanly()
+    pull, offer = get_only_pull(forge), Offer(changes=(BranchChange(task, first),))
+    visible, _, collapsed = pull.body.partition("<details>")
+    assert pull.title == "Round up"
+    assert all(text in visible for text in ("\n- one\n- two\n", "ran `make test`", "it: `test_up`"))
+    assert ("candidate" in visible, "cost" in collapsed, is_old(pull)) == (False, True, False)
+    assert describe(offer, replace(pull, body=pull.body.replace("\n", "\r\n"))) == pull
+
+    edited = replace(pull, body=pull.body.replace("- two", "- mine"))
+    device.append(VerdictRecord(candidate=first, verdict=Verdict(kind="unverified")))
+    assert is_old(edited)
+    edited = describe(offer, edited)
+    assert [text in edited.body for text in ("- mine", "- two", "test_up")] == [True, False, False]
+    assert not is_old(edited)
+
+    second = device.publish(issue, {"a": "b"}, message="Round half up\n\nNew text.")
+    offer = Offer(changes=(BranchChange(task, second),))
+    revised = describe(offer, edited)
+    assert revised.title == "Round half up"
+    assert revised.body.index("- mine") < revised.body.index("New text.")
+    assert describe(offer, revised) == revised
+    assert describe(offer, replace(edited, title="Mine")).title == "Mine"
+
+    closing = replace(revised, body=revised.body.replace("Closes #", "Closes #99\nCloses #"))
+    outdated = describe(OutdatedOffer(changes=offer.changes), closing).body
+    assert ("Closes #99" in outdated, f"Closes #{issue}" in outdated) == (True, False)
+
+
+def test_agent_is_asked_to_fill_in_the_template(device: Device, forge: MemoryForge) -> None:
+    issue = forge.create_issue("Prices are wrong")
+    device.reconcile_cleanly()
+    task = device.get_task(issue).id
+    candidate = device.publish(issue, {".github/PULL_REQUEST_TEMPLATE.md": "## Why\n- [ ] docs"})
+    change = device.open_round().take_snapshot().queue.candidates[candidate]
+    assert "> ## Why\n> - [ ] docs" in describe_pull_request(
+        device.space, task, "sh a.sh", change.commit
+    )
+    assert "whole change" in describe_pull_request(device.space, task, "claude", change.base)
+    assert not describe_pull_request(device.space, task, "sh a.sh", change.base)
+    assert not describe_pull_request(device.space, "another task", "claude", change.commit)
+
+
+@pytest.mark.parametrize("end", ["", "\n\nThanks.", "\nCOMMIT MESSAGE: Round up"])
+def test_summary_of_a_revision_is_one_paragraph(end: str) -> None:
+    message = f"Done.\n**CHANGED THIS TIME:** It rounds\nup now.{end}"
+    assert find_change_summary(message) == "It rounds\nup now."
