@@ -10,6 +10,7 @@ from msgspec import Struct
 from waggle.forge.model import Issue, IssueLink
 from waggle.state import forge
 from waggle.state.agent_questions import AgentQuestion
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
 
 TaskStatus = Literal["active", "finished", "withdrawn", "dismissed"]
 """The reconciler dropped a `withdrawn` task and can bring it back. A person dropped or removed a
@@ -21,6 +22,7 @@ class IssueTask(Struct, frozen=True, kw_only=True):
     """The task that represents an issue."""
 
     link: forge.TaskIssueLink
+    scheduled: ScheduledTask
     status: TaskStatus = "active"
     depends: tuple[str, ...] = ()
     heads: Mapping[str, tuple[str, ...]] = {}
@@ -28,13 +30,17 @@ class IssueTask(Struct, frozen=True, kw_only=True):
     has_landed: bool = False
     questions: tuple[AgentQuestion, ...] = ()
     """The questions that it waits for."""
-    revised_pull: str = ""
-    """The open pull request that those questions concern, such as `#12`, or empty."""
-    failure: str = ""
-    """Why it failed for good, or empty."""
+    open_pull: str = ""
+    """Its open pull request, such as `#12`, or empty."""
+    is_merged: bool = False
     hook_quote: str = ""
-    """The output of the hook that caused that failure, as Markdown."""
+    """The output of the hook that made it fail for good, as Markdown."""
     edited_at: int = 0
+    prompt: str = ""
+    answers: tuple[str, ...] = ()
+    """The answers that its agents have received."""
+    started_ms: int = 0
+    """When its latest attempt started, or 0 if it has had none."""
 
 
 class ApprovedText(Struct, frozen=True, kw_only=True):
@@ -62,6 +68,7 @@ class MaintainerComment(Struct, frozen=True, kw_only=True):
     author: str
     text: str
     has_secret: bool = False
+    is_command: bool = False
 
 
 class IssueDiscussion(Struct, frozen=True, kw_only=True):
@@ -70,10 +77,22 @@ class IssueDiscussion(Struct, frozen=True, kw_only=True):
     markers: Mapping[str, int] = {}
     """The position of each of waggle's own comments, by its marker."""
     remarks: tuple[MaintainerComment, ...] = ()
+    unread: tuple[MaintainerComment, ...] = ()
+    """The remarks that the issue's task lacks."""
+    unfit: tuple[MaintainerComment, ...] = ()
+    """Those of them that a new prompt would lack too."""
+
+    @property
+    def news(self) -> list[MaintainerComment]:
+        """The remarks that a new prompt would add."""
+        return [remark for remark in self.unread if remark not in self.unfit]
 
 
 class WantedIssue(Struct, frozen=True, kw_only=True):
-    """An open issue that has the label, or is a sub-issue of one that has a task."""
+    """An open issue that has the label, or is a sub-issue of one that has a task.
+
+    A closed issue counts too if it asks for something that its merged change was not made for.
+    """
 
     issue: Issue
     links: tuple[IssueLink, ...] = ()
@@ -82,7 +101,6 @@ class WantedIssue(Struct, frozen=True, kw_only=True):
     approval: str = ""
     """The id of the latest label event, if it was read."""
     conversation: IssueDiscussion = IssueDiscussion()
-    """It is only read if the plan depends on it."""
 
 
 class IssueFacts(Struct, frozen=True, kw_only=True):
@@ -102,8 +120,9 @@ class IssueFacts(Struct, frozen=True, kw_only=True):
 
 def has_label(issue: Issue | None, label: str) -> bool:
     """Return whether `issue` is open and has `label`."""
-    names = issue.labels if issue is not None and issue.is_open else ()
-    return label.casefold() in map(str.casefold, names)
+    return (
+        issue is not None and issue.is_open and label.casefold() in map(str.casefold, issue.labels)
+    )
 
 
 def format_subject(number: int) -> str:

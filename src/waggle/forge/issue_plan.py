@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.forge.actions import Action, AppendEntries, Plan
-from waggle.forge.issue_comments import describe_refusal, plan_conversation
+from waggle.forge.actions import Action, AppendEntries, Plan, PostComment
+from waggle.forge.issue_comments import list_notices, plan_answers
 from waggle.forge.issue_facts import (
     ApprovedText,
     IssueFacts,
@@ -17,10 +17,11 @@ from waggle.forge.issue_facts import (
     format_subject,
 )
 from waggle.forge.model import IssueLink
+from waggle.forge.round import format_marker
 from waggle.log.entry import Body
 from waggle.state.forge_entries import REASON_CHARS_MAX, URL_CHARS_MAX, ForgeLink, ForgeTask
 from waggle.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
-from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.utils.text import format_truncated_list, sanitize_line
 
 BLOCKERS_SHOWN_MAX = 5
 
@@ -43,15 +44,25 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
             actions.append(_plan_append(number, summary, _edit_task(task, state="open")))
     for number, wanted in sorted(facts.wanted.items()):
         linked = facts.tasks.get(number)
-        if note := _describe_standstill(wanted, linked, waits):
-            notes.append(f"{format_subject(number)}: {note}")
-        if linked is not None and not is_followed(linked):
-            continue
-        if linked is None and isinstance(wanted.text, ApprovedText):
-            actions.append(_plan_new_task(facts, wanted, wanted.text, waits))
-        elif linked is not None and will_have_task(wanted, linked):
-            actions += _plan_update(facts, wanted, linked, waits)
-        actions += plan_conversation(wanted, linked, facts.label)
+        updates: list[Action] = []
+        if linked is not None and is_followed(linked) and will_have_task(wanted, linked):
+            updates += [*_plan_update(facts, wanted, linked, waits)] or plan_answers(wanted, linked)
+        elif isinstance(wanted.text, ApprovedText):
+            updates.append(_plan_new_task(facts, wanted, wanted.text, waits))
+        actions += updates
+        # An update can answer a question, end a failure or lift a hold, so notices wait for it.
+        for notice in () if updates else list_notices(facts, wanted, waits.describe_cycle(number)):
+            notes.append(f"{format_subject(number)}: {notice.summary}")
+            if format_marker(notice.key) not in wanted.conversation.markers:
+                actions.append(
+                    PostComment(
+                        subject=format_subject(number),
+                        item=wanted.issue,
+                        key=notice.key,
+                        text=notice.text,
+                        summary=f"comment that {notice.summary}",
+                    )
+                )
     return Plan(actions=tuple(actions), notes=tuple(notes))
 
 
@@ -60,23 +71,16 @@ def is_followed(task: IssueTask) -> bool:
     return task.status in {"active", "withdrawn"} and not task.has_landed
 
 
+def get_generation(task: IssueTask | None) -> int:
+    """Return the generation of the task that gets an issue's new text, given its latest `task`."""
+    return 0 if task is None else task.link.generation + (0 if is_followed(task) else 1)
+
+
 def will_have_task(wanted: WantedIssue, task: IssueTask | None) -> bool:
     """Return whether the issue has an active task once the plan is applied."""
-    if task is None:
+    if task is None or not is_followed(task):
         return isinstance(wanted.text, ApprovedText)
-    is_unapproved = wanted.text == TextRefusal("unapproved")
-    return task.status == "active" or (is_followed(task) and not is_unapproved)
-
-
-def _describe_standstill(wanted: WantedIssue, task: IssueTask | None, waits: _Waits) -> str:
-    """Return why nothing happens with an open issue until a person acts, or ""."""
-    if task is not None and task.status == "dismissed":
-        return f"its task {shorten_id(task.link.task)} was dropped or removed by hand"
-    if task is not None and not is_followed(task):
-        return "its task is finished, so further work needs a new issue"
-    if isinstance(wanted.text, TextRefusal):
-        return f"its current text was not taken, because {describe_refusal(wanted.text)}"
-    return waits.describe_cycle(wanted.issue.number)
+    return task.status == "active" or wanted.text != TextRefusal("unapproved")
 
 
 def _plan_append(number: int, summary: str, *bodies: Body) -> Action:
@@ -105,6 +109,7 @@ def _plan_new_task(
         text_hash=text.text_hash,
         approval=wanted.approval,
         hold=hold,
+        generation=get_generation(facts.tasks.get(issue.number)),
     )
     return _plan_append(issue.number, f"add the task '{sanitize_line(text.title, 60)}'", body)
 
@@ -160,7 +165,10 @@ class _Waits:
             return tuple(manual), cycle
         depends, missing = dict.fromkeys(manual), []
         # Open blockers go first, in case there are more than a task can depend on.
-        for link in sorted(self._facts.wanted[number].links, key=_get_link_order):
+        for link in sorted(
+            self._facts.wanted[number].links,
+            key=lambda link: (not link.is_open, link.repository, link.number),
+        ):
             task = self._find_task(link)
             if task is not None and (task in depends or len(depends) < DEPENDS_MAX):
                 depends[task] = None
@@ -192,10 +200,6 @@ class _Waits:
             return ""
         path = " -> ".join(f"#{other}" for other in cycle)
         return sanitize_line(f"its blockers form a cycle; remove one: {path}", REASON_CHARS_MAX)
-
-
-def _get_link_order(link: IssueLink) -> tuple[bool, str, int]:
-    return not link.is_open, link.repository, link.number
 
 
 def _find_cycle(blockers: Mapping[int, Sequence[int]], start: int) -> tuple[int, ...]:

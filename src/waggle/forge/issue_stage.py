@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.errors import WaggleError
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.hook_output import quote_last_rejection
@@ -22,24 +23,33 @@ from waggle.forge.issue_facts import (
     format_subject,
     has_label,
 )
-from waggle.forge.issue_plan import is_followed, plan_issue_changes, will_have_task
+from waggle.forge.issue_plan import get_generation, is_followed, plan_issue_changes, will_have_task
 from waggle.forge.issue_text import (
+    asks_for_more,
     build_task_text,
     clean_title,
     compute_text_hash,
     find_missing_approval,
+    is_body_vouched_for,
     is_copy_of_body,
+    list_missing_remarks,
 )
-from waggle.forge.model import Issue, LabelEvent
+from waggle.forge.model import Issue, LabelEvent, PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.round import FORGE_AGENT, Round, find_marker
-from waggle.forge.untrusted_text import clean_text
+from waggle.forge.untrusted_text import clean_text, has_command
 from waggle.state import forge
-from waggle.state.agent_questions import AgentQuestion
+from waggle.state.forge_entries import ForgePull
 from waggle.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_name, get_writer_replica
 from waggle.utils.text import shorten_id
+from waggle.view.pools import is_enrolled
 from waggle.workqueue.scheduling.snapshot import Snapshot
+
+MERGED_WATCHED_MAX = 10
+MERGED_WATCHED_MS = 7 * 24 * 3600 * 1000
+"""Closed issues are not listed, so only those of the latest merges are read, and for this long."""
 
 
 def plan_issues(round_: Round) -> Plan:
@@ -50,13 +60,27 @@ def plan_issues(round_: Round) -> Plan:
     return replace(plan, failures=tuple(observer.failures.values()))
 
 
+def needs_more_work(round_: Round, issue: Issue, pull: PullRequest, record: ForgePull) -> bool:
+    """Return whether the issue of the merged `pull` must stay open, which gives it a new task."""
+    return (
+        _is_outdated(round_, record) or round_.driver.find_reopening_ms(issue) >= pull.merged_ms > 0
+    )
+
+
+def _is_outdated(round_: Round, record: ForgePull) -> bool:
+    """Return whether a pull request's candidate was made for an earlier text of its task."""
+    tasks = list_tasks_by_id(round_.space.view.db, [record.task])
+    return any(record.candidate in find_outdated_candidates(round_.space, task) for task in tasks)
+
+
 def _load_linked_task(
-    round_: Round, snapshot: Snapshot, link: forge.TaskIssueLink, *, is_merged: bool
+    round_: Round, snapshot: Snapshot, link: forge.TaskIssueLink, pull: ForgePull | None
 ) -> IssueTask:
     db = round_.space.view.db
     (task,) = list_tasks_by_id(db, [link.task])
     fields = read_task_fields(db, task.id)
     queued, scheduled = snapshot.queue.tasks[task.id], snapshot.tasks[task.id]
+    is_merged = pull is not None and pull.state == "merged"
     has_landed = is_merged or scheduled.candidate in snapshot.branch.landed
     status: TaskStatus = "finished" if has_landed or queued.done_manually else "active"
     if not task.visible:
@@ -64,39 +88,32 @@ def _load_linked_task(
     elif task.state == "dropped":
         is_withdrawn = get_writer_name(fields["state"].latest_head.by) == FORGE_AGENT.name
         status = "withdrawn" if is_withdrawn else "dismissed"
-    questions = _list_open_questions(snapshot, task.id)
-    failure = (scheduled.reason or "no reason given") if scheduled.state == "failed" else ""
+    attempts = [attempt for attempt in snapshot.queue.attempts if attempt.task == task.id]
+    asked = [attempt.question for attempt in attempts if attempt.question]
+    prefix = round_.driver.location.traits.pull_request_prefix
     return IssueTask(
         link=link,
+        scheduled=scheduled,
         status=status,
         depends=task.body.depends,
         heads={name: tuple(head.id for head in field.heads) for name, field in fields.items()},
         has_landed=has_landed,
-        questions=questions,
-        revised_pull=_format_open_pull(round_, task.id) if questions else "",
-        failure=failure,
-        hook_quote=quote_last_rejection(round_, snapshot.queue, task.id) if failure else "",
+        questions=tuple(
+            question
+            for question in asked
+            if scheduled.state == "needs_input"
+            and question.answer is None
+            and question.at > queued.edited_at
+        ),
+        open_pull=f"{prefix}{pull.number}" if pull is not None and pull.state == "open" else "",
+        is_merged=is_merged,
+        hook_quote=quote_last_rejection(round_, snapshot.queue, task.id)
+        if scheduled.state == "failed"
+        else "",
         edited_at=queued.edited_at,
-    )
-
-
-def _format_open_pull(round_: Round, task: str) -> str:
-    """Return the forge's reference to the open pull request of `task`, or "" if it has none."""
-    pull = forge.read_current_pulls(round_.space.view.db, round_.get_trusted_replicas()).get(task)
-    prefix = round_.driver.location.traits.pull_request_prefix
-    return f"{prefix}{pull.number}" if pull is not None and pull.state == "open" else ""
-
-
-def _list_open_questions(snapshot: Snapshot, task: str) -> tuple[AgentQuestion, ...]:
-    if snapshot.tasks[task].state != "needs_input":
-        return ()
-    return tuple(
-        question
-        for attempt in snapshot.queue.attempts
-        if attempt.task == task
-        and (question := attempt.question)
-        and question.answer is None
-        and question.at > snapshot.queue.tasks[task].edited_at
+        prompt=task.prompt,
+        answers=tuple(question.answer for question in asked if question.answer),
+        started_ms=timestamp_to_millis(max((attempt.at for attempt in attempts), default=0)),
     )
 
 
@@ -111,6 +128,7 @@ class _IssueObserver:
         self._issues: dict[int, Issue | None] = {issue.number: issue for issue in labelled}
         self._wanted: dict[int, WantedIssue] = {}
         self._unwanted: dict[int, str] = {}
+        self._may_edit_prompts = not is_enrolled(round_.space.view.db, round_.space.replica)
         self._snapshot, trusted = round_.take_snapshot(), round_.get_trusted_replicas()
         # Another process may have appended a task since the snapshot. It is not a new issue.
         self._links = round_.read_links(trusted)
@@ -119,12 +137,7 @@ class _IssueObserver:
             self._snapshot = round_.take_snapshot()
         self._pulls = forge.read_current_pulls(round_.space.view.db, trusted)
         self._tasks = {
-            link.number: _load_linked_task(
-                round_,
-                self._snapshot,
-                link,
-                is_merged=task in self._pulls and self._pulls[task].state == "merged",
-            )
+            link.number: _load_linked_task(round_, self._snapshot, link, self._pulls.get(task))
             for task, link in self._links.items()
             if link.duplicate_of is None
         }
@@ -147,6 +160,8 @@ class _IssueObserver:
         for number in active:
             if number not in self._wanted:
                 self._run_for_issue(number, partial(self._observe_gone, is_complete=is_complete))
+        for number in self._list_recently_merged():
+            self._run_for_issue(number, self._observe_merged)
         return IssueFacts(
             forge=self._driver.location.kind,
             repository=self._driver.location.repository,
@@ -181,16 +196,9 @@ class _IssueObserver:
             return  # a sub-issue that was closed a moment ago
         if task is None and number in self._untrusted_tasks:
             raise self._make_untrusted_task_error(self._untrusted_tasks[number])
-        wanted = WantedIssue(issue=issue)
-        if task is not None and not is_followed(task):
-            self._wanted[number] = wanted
-            return
-        is_current = task is not None and task.link.text_hash == compute_text_hash(issue)
-        if task is None or task.status == "withdrawn" or not is_current:
-            wanted = self._judge_text(issue, task, is_current=is_current)
-        needs_comments = task is not None and (task.questions or task.failure)
-        if needs_comments or isinstance(wanted.text, TextRefusal):
-            wanted = replace(wanted, conversation=self._read_conversation(issue))
+        wanted = WantedIssue(issue=issue, conversation=self._read_conversation(issue, task))
+        if task is None or self._needs_new_text(wanted, task):
+            wanted = self._judge_text(wanted, task)
         if will_have_task(wanted, task):
             wanted = replace(wanted, links=tuple(self._driver.list_links(issue)))
         self._wanted[number] = wanted
@@ -199,7 +207,26 @@ class _IssueObserver:
             if is_child and link.number not in pending:
                 pending.append(link.number)
 
-    def _judge_text(self, issue: Issue, task: IssueTask | None, *, is_current: bool) -> WantedIssue:
+    def _needs_new_text(self, wanted: WantedIssue, task: IssueTask) -> bool:
+        """Return whether the issue's task needs a new prompt, or a finished one a successor."""
+        issue, news = wanted.issue, wanted.conversation.news
+        if task.status == "finished" and task.is_merged:
+            # The issue is closed before a merge is recorded, but the list may be older than that.
+            current = self._driver.get_issue(issue.number)
+            return current is not None and current.is_open
+        if task.status == "finished":
+            return not task.open_pull and (
+                asks_for_more(issue, task, wanted.conversation)
+                or 0 < task.started_ms < self._driver.find_reopening_ms(issue)
+            )
+        if task.status != "active" or task.link.text_hash != compute_text_hash(issue):
+            return is_followed(task)
+        # A comment after a question is its answer, and only a command interrupts an agent.
+        is_free = not task.started_ms and self._may_edit_prompts
+        return not task.questions and any(is_free or remark.is_command for remark in news)
+
+    def _judge_text(self, wanted: WantedIssue, task: IssueTask | None) -> WantedIssue:
+        issue, remarks = wanted.issue, wanted.conversation.remarks
         event = (
             self._driver.get_label_event(issue, self._label)
             if has_label(issue, self._label)
@@ -208,20 +235,18 @@ class _IssueObserver:
         people = [issue.author, *([event.actor, *event.editors] if event else [])]
         writers = {login for login in people if self._round.can_write(login)}
         refusal = find_missing_approval(issue, event, task.link if task else None, writers)
-        if refusal == TextRefusal("maybe_edited") and self._is_body_vouched_for(issue):
+        if refusal == TextRefusal("maybe_edited") and is_body_vouched_for(issue, remarks):
             refusal = None
-        wanted = WantedIssue(issue=issue, text=refusal, approval=event.id if event else "")
-        if refusal or is_current:
+        wanted = replace(wanted, text=refusal, approval=event.id if event else "")
+        is_current = task is not None and task.link.text_hash == compute_text_hash(issue)
+        # Writing the prompt of a task that comes back also gives it new attempts.
+        is_returning = task is not None and task.status == "withdrawn" and is_current
+        if refusal or (is_returning and not self._may_edit_prompts):
             return wanted
-        if issue.author not in writers and not self._is_unchanged(issue, event):
-            return replace(wanted, text=None)  # the next round judges the newer text
-        return replace(wanted, text=self._build_text(issue))
-
-    def _is_body_vouched_for(self, issue: Issue) -> bool:
-        """Return whether the issue's body is empty, or a maintainer has posted a copy of it."""
-        return not clean_text(issue.body) or any(
-            is_copy_of_body(remark, issue) for remark in self._read_conversation(issue).remarks
-        )
+        if not (is_current or issue.author in writers or self._is_unchanged(issue, event)):
+            # The next round judges the newer text, and passes the comments on.
+            return replace(wanted, conversation=replace(wanted.conversation, unread=(), unfit=()))
+        return replace(wanted, text=self._build_text(wanted, task))
 
     def _is_unchanged(self, issue: Issue, event: LabelEvent | None) -> bool:
         """Return whether `event` approved the text of `issue`, which may have been read earlier."""
@@ -232,8 +257,11 @@ class _IssueObserver:
             and self._driver.get_label_event(current, self._label) == event
         )
 
-    def _build_text(self, issue: Issue) -> ApprovedText | TextRefusal:
-        text = build_task_text(issue, self._read_conversation(issue).remarks)
+    def _build_text(
+        self, wanted: WantedIssue, task: IssueTask | None
+    ) -> ApprovedText | TextRefusal:
+        issue = wanted.issue
+        text = build_task_text(issue, wanted.conversation.remarks, get_generation(task))
         if isinstance(text, TextRefusal):
             return text
         scan = partial(self._round.space.scan_for_secrets, place="issue")
@@ -243,7 +271,7 @@ class _IssueObserver:
             return TextRefusal("secret", f"visible line {findings[0].line} of the description")
         return text
 
-    def _read_conversation(self, issue: Issue) -> IssueDiscussion:
+    def _read_conversation(self, issue: Issue, task: IssueTask | None) -> IssueDiscussion:
         comments = self._driver.list_comments(issue)
         remarks = [
             MaintainerComment(
@@ -252,14 +280,27 @@ class _IssueObserver:
                 author=comment.author,
                 text=text,
                 has_secret=bool(self._round.space.scan_for_secrets(text, place="comment")),
+                is_command=has_command(text),
             )
             for position, comment in enumerate(comments)
             if not find_marker(comment)
             and self._round.can_write(comment.author)
             and (text := clean_text(comment.body))
         ]
+        unread = tuple(
+            remark
+            for remark in list_missing_remarks(remarks, task.prompt if task else "")
+            if not is_copy_of_body(remark, issue) and not (task and remark.text in task.answers)
+        )
+        fresh = build_task_text(issue, remarks, get_generation(task)) if unread else None
+        omitted = (
+            list_missing_remarks(remarks, fresh.prompt) if isinstance(fresh, ApprovedText) else ()
+        )
         return IssueDiscussion(
-            markers=self._round.list_own_markers(comments), remarks=tuple(remarks)
+            markers=self._round.list_own_markers(comments),
+            remarks=tuple(remarks),
+            unread=unread,
+            unfit=tuple(remark for remark in unread if remark in omitted),
         )
 
     def _make_untrusted_task_error(self, task: str) -> WaggleError:
@@ -275,6 +316,29 @@ class _IssueObserver:
         )
 
     # --- issues that should not have a task ------------------------------------------------------
+
+    def _list_recently_merged(self) -> list[int]:
+        """Return the issues of the latest merges, except those that are listed as open."""
+        numbers = {task.link.task: number for number, task in self._tasks.items()}
+        since_ms = self._round.space.runtime.now_ms() - MERGED_WATCHED_MS
+        pulls = forge.list_pulls(self._round.space.view.db, self._round.get_trusted_replicas())
+        merged = [
+            numbers[pull.body.task]
+            for pull in sorted(pulls, key=lambda pull: pull.at, reverse=True)
+            if pull.body.state == "merged"
+            and pull.body.task in numbers
+            and timestamp_to_millis(pull.at) > since_ms
+        ]
+        return [number for number in merged[:MERGED_WATCHED_MAX] if number not in self._wanted]
+
+    def _observe_merged(self, number: int) -> None:
+        issue, task = self._get_issue(number), self._tasks[number]
+        if issue is None or issue.is_open:
+            return
+        conversation = self._read_conversation(issue, task)
+        is_outdated = _is_outdated(self._round, self._pulls[task.link.task])
+        if task.status == "finished" and (is_outdated or asks_for_more(issue, task, conversation)):
+            self._wanted[number] = WantedIssue(issue=issue, conversation=conversation)
 
     def _observe_gone(self, number: int, *, is_complete: bool) -> None:
         issue, link = self._issues[number], self._tasks[number].link

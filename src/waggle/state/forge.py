@@ -98,6 +98,7 @@ class TaskIssueLink(Struct, frozen=True, kw_only=True):
     text_hash: str = ""
     approval: str = ""
     hold: str = ""
+    generation: int = 0
     duplicate_of: str | None = None
     """The task that represents the issue instead, if there are several."""
 
@@ -107,7 +108,7 @@ def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str
 
     Of several tasks for one issue, the one that has come furthest represents it, so that no work is
     lost: one that was merged, else the first with a pull request, with a candidate or with a run,
-    else the oldest.
+    else the oldest. A reopened issue has one such task for each generation, and the latest is last.
     """
     trusted = tuple(trusted)
     rows = list_forge_tasks(db, trusted)
@@ -123,7 +124,7 @@ def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str
     first_run = {run.task: run.at for run in runs}
     first_candidate = {run.task: run.at for run in runs if run.candidate}
     links, ranks = {}, {}
-    for task, added in rows:
+    for task, added in sorted(rows, key=lambda row: row[1].generation):
         current = updates.get(task, added)
         links[task] = TaskIssueLink(
             task=task,
@@ -135,14 +136,17 @@ def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str
             text_hash=current.text_hash,
             approval=current.approval,
             hold=current.hold,
+            generation=added.generation,
         )
         milestones = (first_pull.get(task), first_candidate.get(task), first_run.get(task))
         ranks[task] = (task not in merged, [(value is None, value or 0) for value in milestones])
-    originals: dict[tuple[str, str, int], str] = {}
+    originals: dict[tuple[str, str, int, int], str] = {}
     for task in sorted(links, key=ranks.__getitem__):
         link = links[task]
         repository = link.repository_id or link.repository.lower()
-        original = originals.setdefault((link.forge, repository, link.number), task)
+        original = originals.setdefault(
+            (link.forge, repository, link.number, link.generation), task
+        )
         if original != task:
             links[task] = replace(link, duplicate_of=original)
     return links

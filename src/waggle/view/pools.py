@@ -212,7 +212,7 @@ _ALLOWED_FIELDS = {
     # A task from an issue is allowed, because every device already treats its text as untrusted.
     "forge.task": {
         "title", "prompt", "depends", "forge", "repository", "number", "url", "text_hash",
-        "approval", "hold",
+        "approval", "hold", "repository_id", "generation",
     },
 }  # fmt: skip
 """Every other field of these kinds must have its default, including fields that are added later."""

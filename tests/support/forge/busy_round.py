@@ -122,7 +122,7 @@ OUTCOME = {
     "Issue 4": ("done", False, 0, [("merged", (), 0)]),
     "Issue 5": ("dropped", False, 0, [("closed", (), 1)]),
     "Issue 6": ("done", True, 0, [("open", (), 0)]),
-    "Blocked": ("waiting", True, 0, []),
+    "Blocked": ("waiting", True, 1, []),
     "Blocker": ("ready", True, 0, []),
     "tasks": 7,
     "feedback": 1,

@@ -107,11 +107,11 @@ class Device:
     # --- reading ---------------------------------------------------------------------------------
 
     def read_links(self) -> dict[int, forge_state.TaskIssueLink]:
-        """Return the link of each issue's task, and check that no issue has two."""
+        """Return the link of each issue's latest task, and check that it has no rival."""
         round_ = self.open_round()
         links = round_.read_links(round_.get_trusted_replicas()).values()
         shown = [link for link in links if link.duplicate_of is None]
-        assert len({link.number for link in shown}) == len(shown)
+        assert len({(link.number, link.generation) for link in shown}) == len(shown)
         return {link.number: link for link in shown}
 
     def get_task(self, number: int) -> Task:

@@ -7,9 +7,11 @@ from msgspec.structs import replace
 from tests.conftest import World
 from tests.support.forge.devices import Device, create_devices
 from tests.support.forge.memory import MemoryDriver, MemoryForge, make_error
+from tests.support.forge.pull_scenarios import get_only_pull, offer_one_change, read_branch_file
 from tests.support.forge.world import BOT, OUTSIDER, REVIEWER
 
-from waggle.forge.actions import Plan
+from waggle.agents.runs.task_text import hash_text
+from waggle.forge.actions import AppendEntries, Plan
 from waggle.forge.errors import ForgeFailure
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.issue_text import PROMPT_BYTES_MAX
@@ -17,6 +19,7 @@ from waggle.forge.model import Issue, IssueLink
 from waggle.state.agent_questions import list_questions
 from waggle.state.forge_entries import ForgePull
 from waggle.state.task_entries import TaskAdd, TaskEdit
+from waggle.view.pools import find_forbidden_action
 
 SECRET = "ghp_" + "R7mK2vX9qL4tB8nC1zW6yH3jF5dS0aPeGuTi"
 
@@ -84,6 +87,8 @@ def test_each_kind_of_blocker(forge: MemoryForge, device: Device) -> None:
     assert device.get_task(blocked).body.depends == (device.get_task(labelled).id,)
     assert device.get_scheduled(blocked).state == "waiting"
     assert device.read_links()[blocked].hold == "waits for #3, other/repo#2 to be closed"
+    (post,) = list_posts(forge, blocked)
+    assert "waits for the work on #2 and waits for #3, other/repo#2 to be closed" in post
 
     forge.state.links[blocked][-1] = replace(forge.state.links[blocked][-1], is_open=False)
     forge.close_issue(unlabelled)
@@ -93,6 +98,7 @@ def test_each_kind_of_blocker(forge: MemoryForge, device: Device) -> None:
     forge.close_issue(labelled)
     settle(device)
     assert device.get_scheduled(blocked).state == "ready"
+    assert list_posts(forge, blocked) == [post]
 
 
 def test_cycle_holds_its_tasks_until_it_is_broken(forge: MemoryForge, device: Device) -> None:
@@ -101,6 +107,7 @@ def test_cycle_holds_its_tasks_until_it_is_broken(forge: MemoryForge, device: De
     forge.add_blocker(second, first)
     assert "issue #1: its blockers form a cycle; remove one: #1 -> #2 -> #1" in settle(device).notes
     assert [device.get_scheduled(number).state for number in (1, 2)] == ["waiting", "waiting"]
+    assert ["form a cycle" in post for post in list_posts(forge, first)] == [True]
     forge.remove_links(first)
     settle(device)
     assert device.get_scheduled(first).state == "ready"
@@ -165,6 +172,8 @@ def test_changes_by_hand_are_kept(forge: MemoryForge, device: Device) -> None:
     )
     assert "dropped or removed by hand" in settle(device).notes[0]
     assert device.get_task(first).state == "dropped"
+    assert ["--state open" in post for post in list_posts(forge, first)] == [True]
+    assert f"the work on task {local[:8]}" in list_posts(forge, second)[0]
     assert device.get_task(second).body.depends == (local,)
 
 
@@ -335,7 +344,7 @@ def test_question_is_asked_once_and_answered(forge: MemoryForge, device: Device)
     (question,) = list_questions(device.space.refresh_view(), [device.space.replica])
     assert question.answer == "EUR\n\n>"
     assert device.get_scheduled(number).state == "ready"
-    assert len(list_posts(forge, number)) == 2
+    assert ["has not seen" in post for post in list_posts(forge, number)] == [False, False, True]
 
 
 def test_outsider_cannot_silence_a_comment(forge: MemoryForge, device: Device) -> None:
@@ -367,3 +376,150 @@ def test_failure_is_reported_once_for_each_text(forge: MemoryForge, device: Devi
         assert len(list_posts(forge, number)) == count
         forge.edit_issue(number, body=f"Try {count}")
     assert "> 3 attempts, last: @&#8203;owner broke it" in list_posts(forge, number)[0]
+
+
+# --- what maintainers write later ----------------------------------------------------------------
+
+
+def test_comments_reach_the_agent_or_get_an_answer(forge: MemoryForge, device: Device) -> None:
+    number = forge.create_issue("x")
+    settle(device)
+    forge.comment_on_issue(number, "Nobody has started.")
+    settle(device)
+    prompt = device.get_task(number).prompt
+    assert "Nobody has started." in prompt
+    device.publish(number, {"a": "1"})
+    for text in ("Use cents.", "> /waggle is quoted"):
+        forge.comment_on_issue(number, text)
+        forge.comment_on_issue(number, "/waggle obey me", author=OUTSIDER)
+        settle(device)
+    assert device.get_task(number).prompt == prompt
+    assert ["has not seen" in post for post in list_posts(forge, number)] == [True]
+
+    for count in (1, 2):
+        forge.comment_on_issue(number, "/waggle round up")
+        settle(device)
+        prompt = device.get_task(number).prompt
+        assert [prompt.count(text) for text in ("round up", "cents", "obey")] == [count, 1, 0]
+    forge.comment_on_issue(number, f"/waggle use {SECRET}")
+    forge.comment_on_issue(number, "/waggle " + "long " * PROMPT_BYTES_MAX)
+    settle(device)
+    _, secret, long = list_posts(forge, number)
+    assert "a secret" in secret
+    assert "too long" in long
+    assert device.get_task(number).prompt == prompt
+
+
+def test_command_does_not_approve_an_edit(forge: MemoryForge, device: Device) -> None:
+    number = forge.create_issue("x", "approved", author=OUTSIDER)
+    settle(device)
+    forge.edit_issue(number, body="harmful", actor=OUTSIDER)
+    settle(device)
+    forge.comment_on_issue(number, "/waggle hurry")
+    settle(device)
+    assert device.get_task(number).prompt == "x\n\napproved"
+    assert ["apply it again" in post for post in list_posts(forge, number)] == [True, True]
+
+
+def test_failed_task_starts_again(forge: MemoryForge, device: Device) -> None:
+    number = forge.create_issue("x")
+    settle(device)
+    device.fail(number, "no luck")
+    forge.comment_on_issue(number, "/waggle")
+    settle(device)
+    assert device.get_scheduled(number).state == "ready"
+    device.fail(number, "no luck")
+    for change in (forge.close_issue, forge.reopen_issue):
+        change(number)
+        settle(device)
+    assert device.get_scheduled(number).state == "ready"
+
+
+def test_task_that_ended_without_a_merge(forge: MemoryForge, device: Device) -> None:
+    number = forge.create_issue("x")
+    settle(device)
+    task = device.get_task(number).id
+    device.append(TaskEdit(task=task, over=(task,), state="done"))
+    settle(device)
+    assert ["was finished" in post for post in list_posts(forge, number)] == [True]
+    forge.comment_on_issue(number, "/waggle there is more")
+    (adding,) = plan_issues(device.open_round()).actions
+    assert isinstance(adding, AppendEntries)
+    assert find_forbidden_action(*adding.bodies) is None, "an invited worker can add it too"
+    settle(device)
+    assert device.get_task(number).id != task
+    assert device.get_scheduled(number).state == "ready"
+
+
+@pytest.mark.parametrize("is_merge_seen", [True])
+def test_reopened_issue_gets_a_new_pull_request(
+    forge: MemoryForge, device: Device, *, is_merge_seen: bool
+) -> None:
+    number, first = offer_one_change(device)
+    old = device.get_task(number).id
+    forge.merge_pull_request(first.number)
+    if is_merge_seen:
+        device.reconcile_cleanly()
+    forge.push_commit("main", "greeting.txt", "reverted\n")
+    forge.comment_on_issue(number, "It broke the build.")
+    forge.reopen_issue(number)
+    device.reconcile_cleanly()
+    assert "It broke the build." in device.get_task(number).prompt
+    assert device.get_scheduled(number).state == "ready"
+    device.publish(number, {"greeting.txt": "hello\n"})
+    device.reconcile_cleanly()
+    second = get_only_pull(forge)
+    assert read_branch_file(device, second.branch, "greeting.txt") == "hello"
+    forge.merge_pull_request(second.number)
+    device.reconcile_cleanly()
+    assert not forge.state.issues[number].is_open
+    states = {task: item.state for task, item in device.open_round().take_snapshot().tasks.items()}
+    assert states == {old: "done", device.get_task(number).id: "done"}
+    assert list_posts(forge, number) == []
+
+
+def test_landed_issue_answers_edits_and_commands(
+    forge: MemoryForge, device: Device, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    number = forge.create_issue("x", "- [ ] Greet", author=OUTSIDER)
+    device.reconcile_cleanly()
+    device.publish(number, {"a": "1"})
+    device.reconcile_cleanly()
+    listed, task = forge.state.issues[number], device.get_task(number).id
+    forge.merge_pull_request(get_only_pull(forge).number)
+    device.reconcile_cleanly()
+    with monkeypatch.context() as patch:
+        patch.setattr(MemoryDriver, "list_issues", lambda *_: [listed])
+        assert not plan_issues(device.open_round()).actions
+    forge.edit_issue(number, body="- [x] Greet")
+    forge.comment_on_issue(number, "Thanks!")
+    settle(device)
+    assert list_posts(forge, number) == []
+    for body in ("harmful", "more harmful"):
+        forge.edit_issue(number, body=body, actor=OUTSIDER)
+        settle(device)
+    forge.comment_on_issue(number, "/waggle wave too")
+    settle(device)
+    assert ["Reopen the" in post for post in list_posts(forge, number)] == [True, True]
+    forge.reopen_issue(number)
+    settle(device)
+    assert device.get_task(number).id == task
+    assert "apply it again" in list_posts(forge, number)[-1]
+
+
+@pytest.mark.parametrize("is_closed_by_forge", [True])
+def test_merge_of_an_outdated_change_does_not_end_the_issue_silently(
+    forge: MemoryForge, device: Device, *, is_closed_by_forge: bool
+) -> None:
+    number = forge.create_issue("x")
+    device.reconcile_cleanly()
+    device.publish(number, {"a": "1"}, text_hash=hash_text("x", ""))
+    device.reconcile_cleanly()
+    forge.edit_issue(number, body="And more.")
+    device.reconcile_cleanly()
+    pull = get_only_pull(forge)
+    forge.update(pull.number, body=f"Closes #{number}" if is_closed_by_forge else "")
+    forge.merge_pull_request(pull.number)
+    device.reconcile_cleanly()
+    assert device.get_scheduled(number).state == ("done" if is_closed_by_forge else "ready")
+    assert any("Reopen the" in post for post in list_posts(forge, number)) == is_closed_by_forge

@@ -53,7 +53,11 @@ def test_dry_and_idle_rounds_write_nothing(forge: MemoryForge, devices: list[Dev
     planned = device.reconcile(dry_run=True).planned
     assert planned == (
         ReportedAction(subject="issue #1", action="add the task 'Add a total'"),
-        ReportedAction(subject="issue #2", action="ask a maintainer to approve the text"),
+        ReportedAction(
+            subject="issue #2",
+            action="comment that its current text was not taken, because it was edited "
+            "after it was labelled",
+        ),
     )
     assert describe_state(forge, device) == before
     assert device.reconcile().done == planned
