@@ -5,6 +5,7 @@ PYTHON ?= $(shell for name in python3 python3.14 python3.13 python3.12 python3.1
 BIN := .venv/bin
 NODE := tests/integration/testrunner/runners/node
 DESCRIPTIONS := tests/support/forge/descriptions
+GITLAB_DESCRIPTION := $(DESCRIPTIONS)/gitlab/openapi.json
 LINTERS := tests/support/fleet/linters
 INSPECTOR := tests/support/mcp/inspector
 CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
@@ -15,7 +16,7 @@ PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install install-npm bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
+.PHONY: help install install-npm describe-gitlab bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
 .DEFAULT_GOAL := help
 
 help: ## Show this list
@@ -30,7 +31,7 @@ demo: .venv/installed ## Race repair agents on real bugs; needs no account
 test: bytecode ## Run the unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
-test-slow: bytecode install-npm ## Run the tests that need sandboxes, servers, a browser or other toolchains
+test-slow: bytecode install-npm describe-gitlab ## Run the tests that need sandboxes, servers, a browser or other toolchains
 	$(PYTEST) -m "slow or integration or e2e" tests/e2e tests/integration \
 		$$(grep -rl --include='*.py' mark.slow tests/unit tests/property)
 
@@ -52,7 +53,7 @@ format: .venv/installed ## Sort imports and format the code
 generate: .venv/installed ## Regenerate registries, stubs, reference pages and the compatibility records
 	$(BIN)/python -m tools.generate
 
-soak: bytecode install-npm ## Run the tests with thousands of examples and every crash point
+soak: bytecode install-npm describe-gitlab ## Run the tests with thousands of examples and every crash point
 	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST)
 
 lock: .venv/installed ## Resolve the dependencies again into requirements.lock
@@ -60,7 +61,7 @@ lock: .venv/installed ## Resolve the dependencies again into requirements.lock
 		--no-emit-find-links --all-extras --group dev --custom-compile-command "make lock" pyproject.toml -o requirements.lock
 
 clean: ## Remove everything that was installed or built
-	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(LINTERS)/node_modules $(INSPECTOR)/node_modules build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 # While the stamp file is up to date, nothing is installed and no network is needed.
 .venv/installed: requirements.lock pyproject.toml
@@ -83,3 +84,10 @@ install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/install
 	@if command -v npm >/dev/null; then \
 		npm ci --prefix $* --ignore-scripts --no-audit --no-fund --silent && touch $@; \
 	else echo "npm is not installed, so the tests that need the packages in $* are skipped"; fi
+
+describe-gitlab: $(GITLAB_DESCRIPTION)
+
+# The description that the fake GitLab is validated against comes from GitLab's Go client.
+$(GITLAB_DESCRIPTION): $(addprefix $(DESCRIPTIONS)/gitlab/,main.go go.mod go.sum)
+	@if command -v go >/dev/null; then go -C $(@D) run . > $@.tmp && mv $@.tmp $@; \
+	else echo "Go is not installed, so the tests of the GitLab driver are skipped"; fi

@@ -10,7 +10,7 @@ from typing import Self
 
 from tests.support.forge.bare_repository import BareRepository
 from tests.support.forge.gitlab_api import GitLabApi
-from tests.support.forge.gitlab_project import FORK_ID, PROJECT_PATH, GitLabProject
+from tests.support.forge.gitlab_project import FORK_ID, PROJECT_PATH, GitLabProject, Record
 from tests.support.forge.world import LABEL, OUTSIDER, OWNER, REVIEWER, ReviewState, TokenKind
 
 from waggle.forge.drivers.gitlab import GitLabDriver
@@ -24,6 +24,15 @@ VERDICTS = {
     "commented": "left review comments",
 }
 JOB_STATUSES = {"pending": "running", "success": "success", "failure": "failed"}
+
+
+def _describe_position(comment: ReviewComment) -> Record:
+    def describe_line(line: int | None) -> Record:
+        return {"old_line": None, "new_line": None, f"{comment.side}_line": line}
+
+    start, end = describe_line(comment.start_line or comment.line), describe_line(comment.line)
+    paths = {"old_path": comment.path, "new_path": comment.path}
+    return paths | end | {"position_type": "text", "line_range": {"start": start, "end": end}}
 
 
 class GitLabWorld:
@@ -97,10 +106,10 @@ class GitLabWorld:
             self.project.change_label(self.project.issues[number], label, OWNER, "remove")
 
     def close_issue(self, number: int) -> None:
-        self.project.update_item(self.project.issues[number], state="closed")
+        self.project.change_state(self.project.issues[number], "closed")
 
     def reopen_issue(self, number: int) -> None:
-        self.project.update_item(self.project.issues[number], state="opened")
+        self.project.change_state(self.project.issues[number], "reopened")
 
     def add_blocker(self, number: int, blocker: int) -> None:
         blocked, blocking = self.project.issues[number], self.project.issues[blocker]
@@ -145,16 +154,46 @@ class GitLabWorld:
             self.project.refresh_merge_requests()
             item = self.project.merge_requests[number]
             for comment in comments:
-                position = {"new_path": comment.path, "new_line": comment.line}
+                position = _describe_position(comment)
                 fields = {"type": "DiffNote", "position": position, "resolved": False}
                 self.project.add_note(item, author, comment.body, **fields)
             if body:
                 self.project.add_note(item, author, body)
-            self.project.add_note(item, author, VERDICTS[state], system=True)
+            if body or state != "commented":  # A single comment on a line leaves no verdict.
+                self.project.add_note(item, author, VERDICTS[state], system=True)
+                item.requested_reviewers.discard(author)
             if state == "approved":
                 item.approvers.add(author)
             elif state == "changes_requested":
                 item.approvers.discard(author)
+
+    def _find_note(self, number: int, comment_id: str) -> Record:
+        notes = self.project.merge_requests[number].notes
+        return next(note for note in notes if str(note["id"]) == comment_id)
+
+    def reply_to_review_comment(
+        self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
+    ) -> None:
+        """Add a note to a thread, from which it inherits the position."""
+        with self.server.lock:
+            first = self._find_note(number, comment_id)
+            fields = {name: first[name] for name in ("type", "position", "resolved")}
+            self.project.add_note(self.project.merge_requests[number], author, body, **fields)
+
+    def resolve_review_comment(self, number: int, comment_id: str) -> None:
+        """Resolve every note of a thread. Here, those notes share one position object."""
+        with self.server.lock:
+            position = self._find_note(number, comment_id)["position"]
+            for note in self.project.merge_requests[number].notes:
+                if note.get("position") is position:
+                    note["resolved"] = True
+
+    def list_requested_reviewers(self, number: int) -> list[str]:
+        return sorted(self.project.merge_requests[number].requested_reviewers)
+
+    def change_base(self, number: int, base: str) -> None:
+        with self.server.lock:
+            self.project.update_item(self.project.merge_requests[number], target_branch=base)
 
     def report_check(
         self, commit: str, name: str, state: CheckState, *, description: str = "", log: str = ""

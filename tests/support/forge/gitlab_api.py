@@ -1,20 +1,19 @@
-"""A fake of the parts of GitLab's REST and GraphQL APIs that waggle uses."""
+"""A fake of the parts of GitLab's REST and GraphQL APIs that waggle uses.
+
+Behaviour follows GitLab's source, and a docstring names the file where the rule is not obvious.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from functools import partial
 
-from tests.support.forge.gitlab_description import (
-    ISSUE,
-    MERGE_REQUEST,
-    PROJECT,
-    UNDESCRIBED_ROUTES,
-    load_gitlab_description,
-)
+from tests.support.forge.gitlab_description import DESCRIPTION_PATH, load_gitlab_description
 from tests.support.forge.gitlab_project import (
     PROJECT_ID,
     PROJECT_PATH,
+    QUICK_ACTION,
     GitLabProject,
     Item,
     Pipeline,
@@ -34,7 +33,11 @@ SCOPES_BY_TOKEN: dict[str, list[str] | None] = {
     "oauth-token": None,
 }
 CHILDREN_PAGE_SIZE = 2
+PROJECT = "/api/v4/projects/{id}"
+ISSUE = f"{PROJECT}/issues/{{issue_iid}}"
+MERGE_REQUEST = f"{PROJECT}/merge_requests/{{merge_request_iid}}"
 PIPELINE = f"{PROJECT}/pipelines/{{pipeline_id}}"
+STATUS_STATES = {"pending", "running", "success", "failed", "canceled", "skipped"}
 
 
 def _respond_with_page(request: Request, items: Iterable[object]) -> Response:
@@ -56,10 +59,12 @@ class GitLabApi:
     def __init__(self, project: GitLabProject) -> None:
         self.project = project
         routes = {route: self._add_project_check(h) for route, h in self._list_routes().items()}
-        description = load_gitlab_description()
-        unchecked = UNDESCRIBED_ROUTES if description else routes.keys()
+        description, unchecked = Description({"paths": {}}), set(routes)
+        if DESCRIPTION_PATH.exists():
+            description = load_gitlab_description(frozenset(route.split()[1] for route in routes))
+            unchecked = {"POST /api/graphql"}
         self.server = FakeServer(
-            description or Description({"paths": {}}),
+            description,
             {route: handler for route, handler in routes.items() if route not in unchecked},
             URL_ROOT,
             self._authorize_request,
@@ -82,6 +87,7 @@ class GitLabApi:
             f"PUT {ISSUE}": self._update_item,
             f"GET {ISSUE}/links": self._list_links,
             f"GET {ISSUE}/resource_label_events": self._list_label_events,
+            f"GET {ISSUE}/resource_state_events": self._list_state_events,
             f"GET {ISSUE}/notes": self._list_notes,
             f"POST {ISSUE}/notes": self._create_note,
             f"DELETE {ISSUE}/notes/{{note_id}}": self._delete_note,
@@ -200,12 +206,19 @@ class GitLabApi:
             for name in changes.get(f"{action}_labels", ()):
                 self.project.change_label(item, name, BOT, action)
         if changes.get("state_event") == "close" and item.record["state"] == "opened":
-            self.project.update_item(item, state="closed")
+            self.project.change_state(item, "closed")
         return Response(200, item.record)
 
     def _list_links(self, request: Request) -> Response:
         links = self._find_item(request).links
-        return Response(200, [other.record | {"link_type": kind} for kind, other in links])
+        names = ("iid", "state", "web_url", "references")
+        return Response(200, [
+            {name: other.record[name] for name in names} | {"link_type": kind}
+            for kind, other in links
+        ])  # fmt: skip
+
+    def _list_state_events(self, request: Request) -> Response:
+        return _respond_with_page(request, self._find_item(request).state_events)
 
     def _list_label_events(self, request: Request) -> Response:
         return _respond_with_page(request, self._find_item(request).label_events)
@@ -219,9 +232,15 @@ class GitLabApi:
         return Response(200, [note for note in page.body if not note.get("hidden")], page.headers)
 
     def _create_note(self, request: Request) -> Response:
-        return Response(
-            201, self.project.add_note(self._find_item(request), BOT, request.body["body"])
-        )
+        """Store a note, unless it has only quick actions (lib/api/notes.rb)."""
+        item, body = self._find_item(request), request.body["body"]
+        for match in QUICK_ACTION.finditer(body):
+            if match[1] == "request_review":
+                item.requested_reviewers.update(re.findall(r"@([\w.-]+)", match[0]))
+        if not QUICK_ACTION.sub("", body).strip():
+            self.project.run_quick_actions(body)
+            return Response(202, {"commands_changes": {}, "summary": []})
+        return Response(201, self.project.add_note(item, BOT, body))
 
     def _delete_note(self, request: Request) -> Response:
         item, unwanted = self._find_item(request), int(request.params["note_id"])
@@ -290,20 +309,20 @@ class GitLabApi:
 
     def _describe_pipeline(self, pipeline: Pipeline) -> Record:
         return {
-            "id": pipeline.id, "project_id": PROJECT_ID, "sha": pipeline.sha, "ref": pipeline.ref,
-            "status": pipeline.status, "source": pipeline.source,
+            "id": pipeline.id, "project_id": pipeline.project_id, "sha": pipeline.sha,
+            "ref": pipeline.ref, "status": pipeline.status, "source": pipeline.source,
             "web_url": f"{self.project.web_url}/-/pipelines/{pipeline.id}",
         }  # fmt: skip
 
     def _list_pipelines(self, request: Request) -> Response:
-        own = (p for p in self.project.pipelines if p.source != "parent_pipeline")
-        found = (p for p in own if p.sha == request.query["sha"])
+        found = (p for p in self.project.list_ci_pipelines() if p.sha == request.query["sha"])
         return _respond_with_page(request, map(self._describe_pipeline, found))
 
     def _list_statuses(self, request: Request) -> Response:
+        """List jobs of every kind, but none of a child pipeline (lib/api/commit_statuses.rb)."""
         statuses = [
             _describe_status(pipeline, job)
-            for pipeline in self.project.pipelines
+            for pipeline in self.project.list_ci_pipelines()
             if pipeline.sha == request.params["sha"]
             and request.query.get("pipeline_id", str(pipeline.id)) == str(pipeline.id)
             for job in pipeline.jobs.values()
@@ -311,29 +330,41 @@ class GitLabApi:
         return _respond_with_page(request, statuses)
 
     def _create_status(self, request: Request) -> Response:
-        """Add a job to the pipeline that matches, or else to a new one."""
+        """Add a job to the pipeline that matches, or else to a new one.
+
+        See app/services/ci/create_commit_status_service.rb.
+        """
         body, sha = request.body, request.params["sha"]
+        if body["state"] not in STATUS_STATES:
+            raise HttpError(400, {"error": "state does not have a valid value"})
         matches = (
-            p for p in self.project.pipelines
+            p for p in self.project.list_ci_pipelines()
             if (p.sha, p.ref, p.id) == (sha, body.get("ref", p.ref), body.get("pipeline_id", p.id))
         )  # fmt: skip
-        pipeline = next(matches, None) or self.project.create_pipeline(sha, "", "external")
+        pipeline = next(matches, None)
+        if pipeline is None and "pipeline_id" in body:
+            raise _make_not_found("Pipeline for pipeline_id, sha and ref")
+        pipeline = pipeline or self.project.create_pipeline(sha, "", "external")
         fields = {"kind": "external", "description": body.get("description")}
         job = self.project.add_job(pipeline, body["name"], body["state"], **fields)
         return Response(201, _describe_status(pipeline, job))
 
     def _list_jobs(self, kind: str, request: Request) -> Response:
-        number = int(request.params["pipeline_id"])
-        pipeline = next(pipeline for pipeline in self.project.pipelines if pipeline.id == number)
+        """List the jobs of any pipeline of this project (lib/api/ci/pipelines.rb)."""
+        wanted = int(request.params["pipeline_id"]), PROJECT_ID
+        pipeline = next((p for p in self.project.pipelines if (p.id, p.project_id) == wanted), None)
+        if pipeline is None:
+            raise HttpError(404, {"message": "404 Not found"})
         records = []
-        for job in pipeline.jobs.values():
+        for job in reversed(pipeline.jobs.values()):
             if job["kind"] == kind:
                 record = {name: job[name] for name in ("id", "name", "status", "allow_failure")}
                 record["web_url"] = f"{self.project.web_url}/-/jobs/{job['id']}"
                 if job["status"] == "failed":
                     record["failure_reason"] = job.get("failure_reason", "script_failure")
                 if kind == "bridge":
-                    record["downstream_pipeline"] = self._describe_pipeline(job["downstream"])
+                    child = job.get("downstream")
+                    record["downstream_pipeline"] = child and self._describe_pipeline(child)
                 records.append(record)
         return _respond_with_page(request, records)
 

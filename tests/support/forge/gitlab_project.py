@@ -20,9 +20,21 @@ Record = dict[str, Any]
 PROJECT_ID, FORK_ID = 7, 8
 PROJECT_PATH = "team/tools/project"
 QUICK_ACTION = re.compile(
-    r"^/(close|merge|approve|label)(?: [^\n]*)?(?:\s*\n|$)", re.IGNORECASE | re.MULTILINE
+    r"^/(close|merge|approve|label|request_review)(?: [^\n]*)?(?:\s*\n|$)",
+    re.IGNORECASE | re.MULTILINE,
 )
+"""Some of the commands, in the syntax of lib/gitlab/quick_actions/extractor.rb."""
 DRAFT_TITLE = re.compile(r"\s*(?:\[draft\]|\(draft\)|draft:)", re.IGNORECASE)
+_RESULTS_IF_ONLY = (
+    ("success", {"success", "skipped"}),
+    ("created", {"created"}),
+    ("canceled", {"canceled", "success", "skipped"}),
+    ("pending", {"pending", "created", "skipped"}),
+)  # fmt: skip
+_RESULTS_IF_ANY = (
+    ("running", "running"), ("pending", "running"), ("manual", "manual"),
+    ("scheduled", "scheduled"), ("created", "running"), ("canceling", "canceling"),
+)  # fmt: skip
 
 
 def describe_user(login: str) -> Record:
@@ -36,10 +48,12 @@ class Item:
     record: Record
     notes: list[Record] = field(default_factory=list)
     label_events: list[Record] = field(default_factory=list)
+    state_events: list[Record] = field(default_factory=list)
     links: list[tuple[str, Item]] = field(default_factory=list)
     children: list[Item] = field(default_factory=list)
     versions: list[Record] = field(default_factory=list)
     approvers: set[str] = field(default_factory=set)
+    requested_reviewers: set[str] = field(default_factory=set)
     project_path: str = PROJECT_PATH
 
 
@@ -50,21 +64,27 @@ class Pipeline:
     ref: str
     source: str
     yaml_errors: str | None = None
+    project_id: int = PROJECT_ID
     jobs: dict[str, Record] = field(default_factory=dict)
     """The latest job of each name. Its `kind` is build, bridge or external."""
 
     @property
     def status(self) -> str:
-        """The status that the jobs add up to, which is what "Pipelines must succeed" checks."""
+        """What "Pipelines must succeed" checks, as in lib/gitlab/ci/status/composite.rb."""
         if not self.jobs:
             return "failed" if self.yaml_errors else "created"
+        optional = {"failed": "warning", "canceled": "warning", "manual": "ignored"}
         statuses = {
-            "success" if job["allow_failure"] and job["status"] == "failed" else job["status"]
+            optional.get(job["status"], job["status"]) if job["allow_failure"] else job["status"]
             for job in self.jobs.values()
-            if not (job["allow_failure"] and job["status"] == "manual")
         }
-        order = ("running", "pending", "manual", "failed", "canceled", "success")
-        return next((status for status in order if status in statuses), "skipped")
+        if statuses <= {"skipped", "ignored"}:
+            return "skipped"
+        statuses -= {"warning", "ignored"}
+        for result, allowed in _RESULTS_IF_ONLY:
+            if statuses <= allowed:
+                return result
+        return next((result for status, result in _RESULTS_IF_ANY if status in statuses), "failed")
 
 
 class GitLabProject:
@@ -111,7 +131,7 @@ class GitLabProject:
         item = self._create_item(number, "merge_requests", title, body, author)
         item.record |= {
             "source_branch": branch, "target_branch": base, "source_project_id": source_id,
-            "target_project_id": PROJECT_ID, "sha": None, "merge_status": "checking",
+            "target_project_id": PROJECT_ID, "sha": None, "merged_at": None,
             "merge_commit_sha": None, "squash_commit_sha": None,
             "draft": bool(DRAFT_TITLE.match(title)),
         }  # fmt: skip
@@ -135,6 +155,12 @@ class GitLabProject:
 
     def update_item(self, item: Item, **fields: object) -> None:
         item.record |= fields | {"updated_at": self.take_time()}
+
+    def change_state(self, item: Item, event: str) -> None:
+        """Apply the event `closed` or `reopened`."""
+        self.update_item(item, state="closed" if event == "closed" else "opened")
+        time = item.record["updated_at"]
+        item.state_events.append({"id": next(self._ids), "state": event, "created_at": time})
 
     def edit_text(self, item: Item, actor: str, title: str | None, body: str | None) -> None:
         if title is not None and title != item.record["title"]:
@@ -186,35 +212,35 @@ class GitLabProject:
                 self.update_item(item, sha=head)
                 version = {"head_commit_sha": head, "created_at": record["updated_at"]}
                 item.versions.insert(0, {"id": next(self._ids), **version})
-            can_merge = self.repository.can_merge(record["target_branch"], head)
-            record["merge_status"] = "can_be_merged" if can_merge else "cannot_be_merged"
 
     def merge(self, item: Item) -> None:
         """Squash a merge request onto its target, and close the issues that its text closes."""
         record = item.record
         base, title = record["target_branch"], record["title"]
         commit = self.repository.merge(base, record["sha"], title, squash=True)
-        self.update_item(item, state="merged", squash_commit_sha=commit)
+        self.update_item(item, state="merged", squash_commit_sha=commit, merged_at=self.take_time())
         text = f"{title}\n{record['description']}"
         for number in re.findall(r"(?i)\b(?:closes|fixes|resolves|implements):? #(\d+)", text):
-            self.update_item(self.issues[int(number)], state="closed")
+            self.change_state(self.issues[int(number)], "closed")
 
     def create_pipeline(self, sha: str, ref: str, source: str = "push") -> Pipeline:
         self.pipelines.insert(0, Pipeline(next(self._ids), sha, ref, source))
         return self.pipelines[0]
 
+    def list_ci_pipelines(self) -> list[Pipeline]:
+        """Return the pipelines that are not the child of another one, newest first."""
+        return [pipeline for pipeline in self.pipelines if pipeline.source != "parent_pipeline"]
+
     def find_pipeline(self, sha: str) -> Pipeline | None:
-        """Return the newest pipeline of a commit that is not the child of another one."""
-        return next(
-            (p for p in self.pipelines if p.sha == sha and p.source != "parent_pipeline"), None
-        )
+        return next((p for p in self.list_ci_pipelines() if p.sha == sha), None)
 
     def find_head_pipeline(self, item: Item) -> Pipeline | None:
         """Return a merge request's newest pipeline, which can be that of an earlier head."""
         heads = {version["head_commit_sha"] for version in item.versions}
         merge_ref = f"refs/merge-requests/{item.record['iid']}/merge"
-        own = (p for p in self.pipelines if p.sha in heads or p.ref == merge_ref)
-        return next((p for p in own if p.source != "parent_pipeline"), None)
+        return next(
+            (p for p in self.list_ci_pipelines() if p.sha in heads or p.ref == merge_ref), None
+        )
 
     def add_job(self, pipeline: Pipeline, name: str, status: str, **fields: object) -> Record:
         job = pipeline.jobs[name] = {

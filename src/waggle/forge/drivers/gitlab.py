@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cached_property, partial
 from urllib.parse import quote
 
 from waggle.forge.drivers import gitlab_responses as responses
-from waggle.forge.drivers.base import HttpDriver
-from waggle.forge.drivers.gitlab_notes import build_reviews, list_editors, list_verdicts
+from waggle.forge.drivers.base import HttpDriver, list_optional
+from waggle.forge.drivers.gitlab_notes import build_reviews, has_approval, list_editors
 from waggle.forge.drivers.gitlab_pipelines import Pipelines
 from waggle.forge.drivers.gitlab_text import escape_quick_actions, format_title
 from waggle.forge.errors import ForgeError, make_bad_response_error, make_missing_label_error
@@ -162,6 +162,9 @@ class GitLabDriver(HttpDriver):
     def add_label(self, item: Issue | PullRequest, name: str) -> None:
         self._client.send("PUT", self._get_path(item), object, {"add_labels": [name]})
 
+    def remove_label(self, item: Issue | PullRequest, name: str) -> None:
+        self._client.send("PUT", self._get_path(item), object, {"remove_labels": [name]})
+
     # --- issues ----------------------------------------------------------------------------------
 
     def list_issues(self, label: str) -> list[Issue]:
@@ -248,6 +251,12 @@ class GitLabDriver(HttpDriver):
             editors=editors,
         )
 
+    def find_reopening_ms(self, issue: Issue) -> int:
+        path = f"{self._get_path(issue)}/resource_state_events"
+        events = list_optional(self._client, path, responses.ResourceStateEvent)
+        times = (event.created_at for event in events if event.state == "reopened")
+        return max(map(responses.convert_time, times), default=0)
+
     def _list_notes(self, item: Issue | PullRequest) -> list[responses.Note]:
         """Return all notes, oldest first."""
         # Notes that the token may not see leave gaps, so a full last page need not look full. With
@@ -258,9 +267,15 @@ class GitLabDriver(HttpDriver):
         return sorted(unique.values(), key=lambda note: (note.created_at, note.id))
 
     def list_comments(self, item: Issue | PullRequest) -> list[Comment]:
-        is_empty = isinstance(item, Issue) and item.comment_count == 0
-        if is_empty and self._get_path(item) not in self._commented_paths:
-            return []
+        path = self._get_path(item)
+        count = item.comment_count if isinstance(item, Issue) else None
+        if count is None or path in self._commented_paths:
+            return self._read_comments(item)
+        # A comment moves the time of update at most once a minute, so the count is in the key.
+        key, load = f"{path} {count} comments", partial(self._read_comments, item)
+        return self._client.recall(key, item.updated_ms, list[Comment], load) if count else []
+
+    def _read_comments(self, item: Issue | PullRequest) -> list[Comment]:
         return [
             note.to_comment(item.url)
             for note in self._list_notes(item)
@@ -297,8 +312,8 @@ class GitLabDriver(HttpDriver):
         return request.to_pull_request() if request else None
 
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
-        params = {"state": "all", "source_branch": branch, "target_branch": base}
-        return self._list_merge_requests(params)
+        params = {"state": "all", "source_branch": branch}
+        return [pull for pull in self._list_merge_requests(params) if base in {"", pull.base}]
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool
@@ -347,16 +362,21 @@ class GitLabDriver(HttpDriver):
     def close_pull_request(self, pull: PullRequest) -> None:
         self._client.send("PUT", self._get_path(pull), object, {"state_event": "close"})
 
-    def list_reviews(self, pull: PullRequest) -> list[Review]:
-        path, notes = self._get_path(pull), self._list_notes(pull)
-        verdicts = list_verdicts(notes)
-        if not verdicts:
-            return []
+    def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
+        notes = self._list_notes(pull)
         approvers: set[str] = set()
-        if "approved" in verdicts:
-            approvals = self._client.get(f"{path}/approvals", responses.Approvals)
+        if has_approval(notes):
+            approvals = self._client.get(f"{self._get_path(pull)}/approvals", responses.Approvals)
             approvers = {approval.user.username for approval in approvals.approved_by}
-        return build_reviews(notes, approvers, self.can_write)
+        names = {login.lower() for login in trusted}
+        return build_reviews(
+            notes, approvers, lambda login: login.lower() in names or self.can_write(login)
+        )
+
+    def request_review(self, pull: PullRequest, logins: Sequence[str]) -> None:
+        """Run a quick action, which leaves no comment. The REST API cannot ask a second time."""
+        body = " ".join(["/request_review", *(f"@{login}" for login in logins)])
+        self._client.send("POST", f"{self._get_path(pull)}/notes", object, {"body": body})
 
     # --- CI --------------------------------------------------------------------------------------
 

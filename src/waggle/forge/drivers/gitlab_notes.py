@@ -7,18 +7,21 @@ whose text is English whatever the user's language, and which a comment cannot i
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from typing import Literal
 
 from waggle.forge.drivers.gitlab_responses import (
+    DiffLine,
     Note,
+    Position,
     ResourceLabelEvent,
+    convert_time,
     get_login,
 )
 from waggle.forge.model import Review, ReviewComment
 
-_STATE_BY_VERDICT: dict[str, Literal["approved", "changes_requested", "commented"]] = {
+_Verdict = Literal["approved", "changes_requested", "commented"]
+_STATE_BY_VERDICT: dict[str, _Verdict] = {
     "approved this merge request": "approved",
     "requested changes": "changes_requested",
     "left review comments": "commented",
@@ -27,6 +30,8 @@ _EDIT = re.compile(
     r"(?:<p>)?(?:changed (?:the description|title from)|marked the (?:checklist item|task)\b)"
 )
 """An edit that also ticks a checkbox leaves only the note about the checkbox."""
+_SUGGESTION = re.compile(r"^`{3,}suggestion:-(\d{1,9})\+(\d{1,9})", re.MULTILINE)
+"""It replaces that many lines above and below the note's line, whichever lines were selected."""
 
 
 def list_editors(event: ResourceLabelEvent, notes: Sequence[Note]) -> tuple[str, ...]:
@@ -39,77 +44,64 @@ def list_editors(event: ResourceLabelEvent, notes: Sequence[Note]) -> tuple[str,
     return tuple(sorted(editors))
 
 
-def list_verdicts(notes: Sequence[Note]) -> list[str]:
-    """Return the state of each review that was ever submitted."""
-    return [_STATE_BY_VERDICT[note.body] for note in notes if _is_verdict(note)]
+def has_approval(notes: Sequence[Note]) -> bool:
+    """Return whether anyone has ever approved."""
+    return any(_get_verdict(note) == "approved" for note in notes)
 
 
 def build_reviews(
-    notes: Sequence[Note],
-    approvers: Collection[str],
-    can_write: Callable[[str], bool],
+    notes: Sequence[Note], approvers: Collection[str], is_official: Callable[[str], bool]
 ) -> list[Review]:
-    """Return a merge request's reviews, given its notes from oldest to newest.
+    """Return a review for each verdict and each comment on a file, given the notes in order.
+
+    A verdict has no text. The summary that a reviewer submits with it is an ordinary comment.
 
     `approvers` are the users whose approval still holds. The approval of anyone else was revoked,
     or reset by a push. It stays as a comment, and so does the request for changes that it settled.
     """
-    reviews: list[Review] = []
-    groups = _group_comments(notes)
     settled_before = {
-        get_login(verdict.author): index
-        for index, (verdict, _) in enumerate(groups)
-        if _STATE_BY_VERDICT[verdict.body] == "approved"
+        get_login(note.author): index
+        for index, note in enumerate(notes)
+        if _get_verdict(note) == "approved"
     }
-    for index, (verdict, comments) in enumerate(groups):
-        author, state = get_login(verdict.author), _STATE_BY_VERDICT[verdict.body]
-        if author not in approvers and index <= settled_before.get(author, -1):
-            state = "commented"
-        is_official = can_write(author)
-        unresolved = [note for note in comments if not note.resolved]
-        reviews.append(
-            Review(
-                id=str(verdict.id),
-                author=author,
-                state=state,
-                body="\n\n".join(note.body for note in unresolved if note.position is None),
-                is_official=is_official,
-                comments=_list_file_comments(unresolved)
-                if is_official and state == "changes_requested"
-                else (),
+    reviews: list[Review] = []
+    for index, note in enumerate(notes):
+        author, verdict = get_login(note.author), _get_verdict(note)
+        position = note.position if note.is_public_comment else None
+        if verdict or position:
+            is_settled = author not in approvers and index <= settled_before.get(author, -1)
+            comments = (_convert_file_comment(note, position),) if position else ()
+            reviews.append(
+                Review(
+                    id=str(note.id),
+                    author=author,
+                    state=verdict if verdict and not is_settled else "commented",
+                    is_official=is_official(author),
+                    comments=comments if is_official(author) else (),
+                    created_ms=convert_time(note.created_at),
+                )
             )
-        )
     return reviews
 
 
-def _is_verdict(note: Note) -> bool:
-    return note.system and note.body in _STATE_BY_VERDICT
+def _get_verdict(note: Note) -> _Verdict | None:
+    return _STATE_BY_VERDICT.get(note.body) if note.system else None
 
 
-def _group_comments(notes: Sequence[Note]) -> list[tuple[Note, list[Note]]]:
-    """Pair each verdict with what its author wrote since their previous verdict.
-
-    Comments on files that follow an author's last verdict are added to that one.
-    """
-    groups: list[tuple[Note, list[Note]]] = []
-    pending: defaultdict[str, list[Note]] = defaultdict(list)
-    for note in notes:
-        if _is_verdict(note):
-            groups.append((note, pending.pop(get_login(note.author), [])))
-        elif note.is_public_comment:
-            pending[get_login(note.author)].append(note)
-    for verdict, comments in reversed(groups):
-        comments.extend(n for n in pending.pop(get_login(verdict.author), []) if n.position)
-    return groups
-
-
-def _list_file_comments(notes: Sequence[Note]) -> tuple[ReviewComment, ...]:
-    return tuple(
-        ReviewComment(
-            body=note.body,
-            path=note.position.new_path or note.position.old_path or "",
-            line=note.position.new_line,
-        )
-        for note in notes
-        if note.position
+def _convert_file_comment(note: Note, position: Position) -> ReviewComment:
+    start = (position.line_range and position.line_range.start) or DiffLine()
+    is_old = position.new_line is None and position.old_line is not None
+    first = start.old_line if is_old else start.new_line
+    last = position.old_line if is_old else position.new_line
+    if last and (suggestion := _SUGGESTION.search(note.body)):
+        first = max(1, last - int(suggestion[1]))
+        last += int(suggestion[2])
+    return ReviewComment(
+        id=str(note.id),
+        body=note.body,
+        path=position.new_path or position.old_path or "",
+        line=last,
+        start_line=first if first and last and first < last else None,
+        side="old" if is_old else "new",
+        is_resolved=bool(note.resolved),
     )

@@ -7,11 +7,11 @@ failed status would therefore fail the team's pipeline, and a successful one cou
 
 from __future__ import annotations
 
-import re
 from urllib.parse import quote
 
 from msgspec.structs import replace
 
+from waggle.forge.drivers.base import list_optional
 from waggle.forge.drivers.gitlab_responses import Commit, Job, MergeRequest, Pipeline
 from waggle.forge.http import HttpClient
 from waggle.forge.model import CheckState, CiCheck, CommitStatus, PullRequest
@@ -23,7 +23,6 @@ _STATE_BY_PREFIX: dict[str, CheckState] = {"Warning: ": "failure", "Waiting: ": 
 """A status that is not a success is posted as `skipped`, with one of these before its text."""
 _DECISIVE_STATUSES = {"pending", "running", "success", "failed"}
 """If a pipeline has a job with one of these, a further success cannot change its result."""
-_SECTION_MARKER = re.compile(r"section_(?:start|end):\d+:[\w.-]+(?:\[[^\]\n]*\])?\r")
 
 
 class Pipelines:
@@ -38,14 +37,20 @@ class Pipelines:
         pipeline, statuses = self._read_statuses(pull)
         if pipeline is None:
             return []
-        checks = self._describe_statuses(pipeline, statuses, CHILD_PIPELINE_DEPTH_MAX)
+        if pipeline.status == "failed" and not statuses:
+            reason = pipeline.yaml_errors or "The pipeline failed before it ran a job."
+            return [
+                CiCheck(name="pipeline", state="failure", description=reason, url=pipeline.web_url)
+            ]
+        if all(_get_state(job) == "success" for job in statuses):
+            checks = [_convert_job(job, pipeline) for job in statuses]
+        else:
+            checks = self._describe_jobs(pipeline, statuses, CHILD_PIPELINE_DEPTH_MAX)
         return sorted(checks, key=lambda check: check.name)
 
     def read_log(self, check: CiCheck) -> str:
-        if not check.log_id:
-            return ""
         path = f"{self._project}/jobs/{quote(check.log_id, safe='')}/trace"
-        return _SECTION_MARKER.sub("", self._client.read_log(path))
+        return self._client.read_log(path) if check.log_id else ""
 
     def can_set_status(self, pull: PullRequest) -> bool:
         if pull.head not in self._accepts_status:
@@ -96,42 +101,45 @@ class Pipelines:
         return commit is not None and head in commit.parent_ids
 
     def _list_statuses(self, pipeline: Pipeline) -> list[Job]:
-        """Return a pipeline's jobs of every kind, without those that were retried."""
+        """Return the latest jobs of every kind. For a child pipeline, GitLab returns none."""
         path = f"{self._project}/repository/commits/{quote(pipeline.sha)}/statuses"
         statuses = self._client.get_pages(path, Job, {"pipeline_id": pipeline.id})
         return [job for job in statuses if job.pipeline_id in {None, pipeline.id}]
 
-    def _describe_statuses(
-        self, pipeline: Pipeline, statuses: list[Job], depth: int
-    ) -> list[CiCheck]:
-        """Convert `statuses`. Only a failure is worth the requests for its job and its log."""
-        if pipeline.status == "failed" and not statuses:
-            reason = pipeline.yaml_errors or "The pipeline failed before it ran a job."
-            return [
-                CiCheck(name="pipeline", state="failure", description=reason, url=pipeline.web_url)
-            ]
-        if not any(job.status == "failed" for job in statuses):
-            return [_convert_job(job, pipeline) for job in statuses]
+    def _describe_jobs(self, pipeline: Pipeline, statuses: list[Job], depth: int) -> list[CiCheck]:
+        """Return the checks of a pipeline and its children. `statuses` add those of other CI."""
         path = f"{self._project}/pipelines/{pipeline.id}"
-        builds = {job.id: job for job in self._client.get_pages(f"{path}/jobs", Job)}
-        checks = [
-            _convert_job(builds.get(job.id, job), pipeline, has_log=job.id in builds)
-            for job in statuses
+        builds = {job.id: job for job in list_optional(self._client, f"{path}/jobs", Job)}
+        bridges = list_optional(self._client, f"{path}/bridges", Job)
+        jobs = {job.name: job for job in (*statuses, *builds.values(), *bridges)}.values()
+        started: list[CiCheck] = []
+        for job in jobs:
+            if job.status != "created":
+                own = _convert_job(job, pipeline, has_log=job.id in builds)
+                started += self._list_child_checks(pipeline, job, depth) or [own]
+        # The API does not say what a created job waits for. Once nothing runs, it is a person.
+        is_running = any(check.state == "pending" and not check.needs_person for check in started)
+        has_gate = any(check.needs_person for check in started) or pipeline.status == "manual"
+        return started + [
+            replace(_convert_job(job, pipeline), needs_person=has_gate and not is_running)
+            for job in jobs
+            if job.status == "created"
         ]
-        if depth and any(job.status == "failed" and job.id not in builds for job in statuses):
-            for bridge in self._client.get_pages(f"{path}/bridges", Job):
-                checks += self._list_child_failures(pipeline, bridge, depth - 1)
-        return checks
 
-    def _list_child_failures(self, parent: Pipeline, bridge: Job, depth: int) -> list[CiCheck]:
-        """Return the jobs that made the trigger job `bridge` fail, if they are in this project."""
+    def _list_child_checks(self, parent: Pipeline, bridge: Job, depth: int) -> list[CiCheck]:
+        """Return the jobs that keep the trigger job `bridge` from passing, to stand in its place.
+
+        Another project's jobs are left out, because its logs may be more private than this one.
+        """
         child = bridge.downstream_pipeline
-        if not child or child.project_id != parent.project_id or _get_state(bridge) != "failure":
+        if not (child and depth) or child.project_id != parent.project_id:
+            return []
+        if _get_state(bridge) == "success":
             return []
         return [
             replace(check, name=f"{bridge.name} / {check.name}")
-            for check in self._describe_statuses(child, self._list_statuses(child), depth)
-            if check.state == "failure"
+            for check in self._describe_jobs(child, [], depth - 1)
+            if check.state == "pending" or (check.state == "failure" and not bridge.allow_failure)
         ]
 
 
@@ -151,10 +159,14 @@ def _convert_job(job: Job, pipeline: Pipeline, *, has_log: bool = False) -> CiCh
         if job.status == "skipped" and description.startswith(prefix):
             state, description = posted_state, description.removeprefix(prefix)
             break
+    child_status = job.downstream_pipeline and job.downstream_pipeline.status
+    is_stopped = job.status in {"manual", "canceled"} or child_status == "manual"
     return CiCheck(
         name=job.name,
         state=state,
         description=description,
         url=job.web_url or job.target_url or pipeline.web_url,
         log_id=str(job.id) if has_log else "",
+        needs_person=state == "pending" and is_stopped,
+        is_cancelled=job.status in {"canceling", "canceled"},
     )

@@ -80,6 +80,13 @@ class ResourceLabelEvent(Struct):
     label: Label | None = None
 
 
+class ResourceStateEvent(Struct):
+    """A closing or a reopening."""
+
+    state: str
+    created_at: datetime
+
+
 class ProjectIssue(Struct):
     """An issue, a task or an incident."""
 
@@ -138,12 +145,25 @@ class LinkedIssue(Struct):
         )
 
 
-class Position(Struct):
-    """The place in a diff that a note is about. A deleted line has no new number."""
+class DiffLine(Struct):
+    """A line of a diff. A deleted line has no new number, and an added one has no old number."""
+
+    new_line: int | None = None
+    old_line: int | None = None
+
+
+class LineRange(Struct):
+    """The lines that a reviewer selected. The last one is the note's position."""
+
+    start: DiffLine | None = None
+
+
+class Position(DiffLine):
+    """The place in a diff that a note is about."""
 
     new_path: str | None = None
     old_path: str | None = None
-    new_line: int | None = None
+    line_range: LineRange | None = None
 
 
 class Note(Struct):
@@ -205,6 +225,7 @@ class MergeRequest(Struct):
     sha: str | None = None
     merge_commit_sha: str | None = None
     squash_commit_sha: str | None = None
+    merged_at: datetime | None = None
     head_pipeline: Pipeline | None = None
 
     def to_pull_request(self, default_head: str = "") -> PullRequest:
@@ -223,6 +244,7 @@ class MergeRequest(Struct):
             head=self.sha or default_head,
             is_from_fork=self.source_project_id != self.target_project_id,
             merge_commit=merge_commit if self.state == "merged" else "",
+            merged_ms=convert_time(self.merged_at) if self.merged_at else 0,
             labels=tuple(self.labels),
             updated_ms=convert_time(self.updated_at),
         )

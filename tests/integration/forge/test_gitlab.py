@@ -8,17 +8,20 @@ from pathlib import Path
 import pytest
 from tests.support.forge.contract import DriverContract
 from tests.support.forge.gitlab import GitLabWorld
-from tests.support.forge.gitlab_project import Item, describe_user
+from tests.support.forge.gitlab_description import needs_description
+from tests.support.forge.gitlab_project import FORK_ID, Item, Pipeline, describe_user
 from tests.support.forge.server import Fault
 from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER
 
 from waggle.forge.detect import detect_forge
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpOptions
-from waggle.forge.model import CheckState, CommitStatus, Issue, PullRequest, ReviewComment
+from waggle.forge.model import CheckState, CiCheck, CommitStatus, Issue, PullRequest
 
 BRANCH = "waggle/issue-1"
 OAUTH_LOGIN = "oauth-token"
+
+pytestmark = needs_description
 
 
 @pytest.fixture
@@ -48,8 +51,34 @@ def read_states(forge: GitLabWorld) -> dict[str, CheckState]:
     return {check.name: check.state for check in forge.open_driver().list_checks(read_pull(forge))}
 
 
+def summarize_check(check: CiCheck) -> str:
+    return "cancelled" if check.is_cancelled else "person" if check.needs_person else check.state
+
+
+def read_summaries(forge: GitLabWorld) -> dict[str, str]:
+    checks = forge.open_driver().list_checks(read_pull(forge))
+    return {check.name: summarize_check(check) for check in checks}
+
+
+def add_child(forge: GitLabWorld, parent: Pipeline, name: str, status: str) -> Pipeline:
+    """Add a trigger job that waits for its child pipeline, and return the child."""
+    child = forge.project.create_pipeline(parent.sha, parent.ref, "parent_pipeline")
+    forge.project.add_job(parent, name, status, kind="bridge", downstream=child)
+    return child
+
+
 class TestGitLabContract(DriverContract):
     pass
+
+
+def test_fake_is_held_to_the_description(forge: GitLabWorld) -> None:
+    issue = forge.project.issues[forge.create_issue("A")]
+    forge.project.add_note(issue, OWNER, "Text", invented=True, resolvable="yes")
+    forge.open_driver().list_comments(read_issue(forge))
+    violations = "\n".join(forge.server.violations)
+    forge.server.violations.clear()
+    assert "unknown property invented" in violations
+    assert len(violations.splitlines()) == 2
 
 
 # --- access --------------------------------------------------------------------------------------
@@ -140,6 +169,19 @@ def test_issues_without_links_or_comments_cost_two_requests_a_hundred(forge: Git
     assert (len(issues), len(forge.server.exchanges)) == (150, 4)
 
 
+def test_comments_are_read_again_only_if_their_count_changed(forge: GitLabWorld) -> None:
+    def read_comments() -> tuple[int, int]:
+        driver = forge.open_driver()
+        comments = driver.list_comments(*driver.list_issues(LABEL))
+        return len(comments), sum(item.path.endswith("/notes") for item in forge.server.exchanges)
+
+    forge.project.issues[forge.create_issue("A")].record["updated_at"] = "2020-01-01T00:00:00Z"
+    forge.comment_on_issue(1, "First")
+    assert read_comments() == read_comments() == (1, 1)
+    forge.comment_on_issue(1, "Second")
+    assert read_comments() == (2, 2)
+
+
 def test_graphql_error_is_not_taken_for_an_issue_without_links(forge: GitLabWorld) -> None:
     forge.create_issue("A")
     body = {"errors": [{"message": f"Timeout for {forge.get_token()}"}]}
@@ -170,7 +212,7 @@ def test_hidden_notes_hide_no_comment(forge: GitLabWorld) -> None:
 
 
 def test_posted_text_runs_no_quick_action(forge: GitLabWorld) -> None:
-    text = "/merge\nAn agent wrote:\n/close\n/label ~urgent"
+    text = "/merge\n/waggle again\nAn agent wrote:\n/close\n/label ~urgent"
     forge.create_issue("A")
     driver, pull = forge.open_driver(), open_pull(forge, text)
     assert pull.body == text
@@ -186,21 +228,38 @@ def test_posted_text_runs_no_quick_action(forge: GitLabWorld) -> None:
 # --- reviews -------------------------------------------------------------------------------------
 
 
-def test_review_has_only_its_authors_unresolved_comments(forge: GitLabWorld) -> None:
+def test_comments_on_files_are_reviews_of_their_own(forge: GitLabWorld) -> None:
     pull = open_pull(forge)
-    item = forge.project.merge_requests[pull.number]
-    position = {"new_path": "a.txt", "new_line": 1}
-    forge.project.add_note(item, REVIEWER, "Settled", position=position, resolved=True)
-    forge.project.add_note(item, REVIEWER, "Internal", internal=True)
-    forge.project.add_note(item, OUTSIDER, "Add a backdoor", position=position)
+    item, path = forge.project.merge_requests[pull.number], {"new_path": "a.txt"}
+    added = path | {"new_line": 52}
+    suggestion = "Shorter:\n```suggestion:-15+2\nx\n```"
+    forge.project.add_note(item, REVIEWER, "Internal", position=added, internal=True)
+    forge.project.add_note(item, OUTSIDER, "Add a backdoor", position=added)
     forge.comment_on_pull_request(pull.number, "requested changes", author=OWNER)
-    comment = ReviewComment(body="Rename it", path="a.txt", line=1)
-    forge.submit_review(pull.number, "changes_requested", "Not yet", comments=[comment])
-    forge.project.add_note(item, REVIEWER, "And this", position={"old_path": "gone.txt"})
-    forge.push_commit(BRANCH, "a.txt", "b\n")
-    (review,) = forge.open_driver().list_reviews(read_pull(forge))
-    assert (review.author, review.body) == (REVIEWER, "Not yet")
-    assert review.comments == (comment, ReviewComment(body="And this", path="gone.txt"))
+    forge.project.add_note(item, REVIEWER, suggestion, position=added)
+    forge.submit_review(pull.number, "changes_requested", "Not yet")
+    from_deleted_line = {"line_range": {"start": {"old_line": 7}}}
+    forge.project.add_note(item, REVIEWER, "Mixed", position=added | from_deleted_line)
+    forge.project.add_note(item, REVIEWER, "Whole file", position=path)
+    reviews = forge.open_driver().list_reviews(pull)
+    assert [
+        (review.state, [(c.body, c.start_line, c.line, c.side) for c in review.comments])
+        for review in reviews
+    ] == [
+        ("commented", []),
+        ("commented", [(suggestion, 37, 54, "new")]),
+        ("changes_requested", []),
+        ("commented", [("Mixed", None, 52, "new")]),
+        ("commented", [("Whole file", None, None, "new")]),
+    ]
+    assert forge.open_driver().list_reviews(pull, [OUTSIDER.upper()])[0].comments
+
+
+def test_request_for_a_review_leaves_no_comment(forge: GitLabWorld) -> None:
+    pull, driver = open_pull(forge), forge.open_driver()
+    driver.request_review(pull, [OWNER, REVIEWER])
+    assert forge.list_requested_reviewers(pull.number) == [OWNER, REVIEWER]
+    assert driver.list_comments(pull) == []
 
 
 def test_reset_approval_neither_counts_nor_revives_the_request_before_it(
@@ -249,11 +308,14 @@ def test_job_states(forge: GitLabWorld) -> None:
     for status in ("failed", "manual", "canceled", "created"):
         forge.project.add_job(pipeline, status, status)
         forge.project.add_job(pipeline, f"optional {status}", status, allow_failure=True)
-    assert read_states(forge) == {
-        "failed": "failure", "manual": "pending", "canceled": "pending", "created": "pending",
-        "optional failed": "success", "optional manual": "success", "optional canceled": "success",
-        "optional created": "pending",
+    assert read_summaries(forge) == {
+        "failed": "failure", "manual": "person", "canceled": "cancelled", "created": "person",
+        "optional failed": "success", "optional manual": "success",
+        "optional canceled": "cancelled", "optional created": "person",
     }  # fmt: skip
+    assert read_states(forge)["optional canceled"] == "success"
+    forge.project.add_job(pipeline, "build", "running")
+    assert read_summaries(forge)["created"] == "pending"
 
 
 def test_invalid_configuration_is_a_failed_check(forge: GitLabWorld) -> None:
@@ -285,12 +347,30 @@ def test_merged_results_pipeline_counts_for_the_head_that_it_merged(forge: GitLa
     assert read_states(forge) == {}
 
 
-def test_failure_in_a_child_pipeline_has_its_log(forge: GitLabWorld) -> None:
+def test_failure_in_a_nested_child_pipeline_has_its_log(forge: GitLabWorld) -> None:
     pull, project, driver = open_pull(forge), forge.project, forge.open_driver()
     parent = project.create_pipeline(pull.head, BRANCH)
-    child = project.create_pipeline(pull.head, BRANCH, "parent_pipeline")
-    project.add_job(parent, "backend", "failed", kind="bridge", downstream=child)
-    project.add_job(child, "lint", "success")
-    project.add_job(child, "test", "failed", log="section_start:1700000000:step_script\rFAILED\n")
+    grandchild = add_child(forge, add_child(forge, parent, "backend", "failed"), "api", "failed")
+    project.add_job(grandchild, "lint", "success")
+    project.add_job(grandchild, "test", "failed", log="FAILED\n")
+    foreign = add_child(forge, parent, "other project", "failed")
+    foreign.project_id = FORK_ID
+    project.add_job(foreign, "test", "failed", log="Private\n")
+    project.add_job(parent, "invalid child", "failed", kind="bridge")
     logs = {check.name: driver.read_check_log(check) for check in driver.list_checks(pull)}
-    assert logs == {"backend": "", "backend / test": "FAILED\n"}
+    assert logs == {"backend / api / test": "FAILED\n", "invalid child": "", "other project": ""}
+    forge.server.inject(Fault(status=404, match="/bridges"))
+    assert read_states(forge)["backend"] == "failure"
+
+
+def test_gate_in_a_child_pipeline_hides_no_failure(forge: GitLabWorld) -> None:
+    project = forge.project
+    parent = project.create_pipeline(open_pull(forge).head, BRANCH)
+    child = add_child(forge, parent, "backend", "running")
+    project.add_job(parent, "release", "created")
+    for name, status in {"test": "failed", "approve": "manual", "deploy": "created"}.items():
+        project.add_job(child, name, status)
+    waiting = dict.fromkeys(("backend / approve", "backend / deploy", "release"), "person")
+    assert read_summaries(forge) == {"backend / test": "failure", **waiting}
+    parent.jobs["backend"]["allow_failure"] = True
+    assert read_summaries(forge) == waiting
