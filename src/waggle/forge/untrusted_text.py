@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Any
 
 from markdown_it import MarkdownIt
 from markdown_it.common.utils import escapeHtml
+from markdown_it.rules_block import table
 
 from waggle.utils.markdown import escape_markdown
 from waggle.utils.text import ELLIPSIS, remove_invisible
 
-_MARKDOWN = MarkdownIt("commonmark").enable("table")
+_MARKDOWN = MarkdownIt("commonmark")
+# The parser would look for a table first, but on a forge an HTML block takes precedence.
+_MARKDOWN.block.ruler.after("html_block", "late_table", table, {"alt": ["paragraph", "reference"]})
 _DELIMITER = re.compile(r"(<!--)(-?>)?|(-->)")
 """The start of an HTML comment, an empty comment, or the end of one."""
 _HTML_COMMENT = re.compile(r"<!--(?:(-?>|.*?-->)|.*)", re.DOTALL)
 _COMMAND = re.compile(r"(?!\s*>)(?:[^`]|`[^`]*`)*?(?<!\S)/waggle(?![\w/-]|\.\w)", re.IGNORECASE)
+_CACHED_TEXTS_MAX = 256
+"""Each round cleans the same texts several times, and a crafted one takes seconds to parse."""
 _UNCLOSED_NOTICE = "[waggle removed the rest of this text, which follows an unclosed HTML comment.]"
 
 
@@ -29,6 +35,7 @@ def clean_text(text: str) -> str:
     ).strip()
 
 
+@lru_cache(maxsize=_CACHED_TEXTS_MAX)
 def _remove_markup(text: str) -> str:
     """Remove HTML comments and unused link definitions from `text`, which has no carriage return.
 

@@ -36,6 +36,7 @@ FRAGMENTS = st.lists(
         ("- ```\n<!-- hidden -->", "- ```"),
         ("```<!-- hidden -->\na\n```", "```\na\n```"),
         ("a|b\n-|-\n`a|<!-- hidden -->`", "a|b\n-|-\n`a|`"),
+        ("<!--|hidden\n-|-\n-->a", "a"),
         ("<div><!--\n\n`-->` hidden\n\n<p>-->a", "<div>a"),
         (">" * 30 + "a<!-- hidden -->", ">" * 30 + "a"),
         ("a\U000e0041\U000e0042\u202e\u2060\x1b\u3164b", "ab"),
