@@ -7,17 +7,15 @@ from functools import cached_property, partial
 from urllib.parse import quote
 
 from waggle.forge.drivers import gitlab_responses as responses
-from waggle.forge.drivers.base import HttpDriver, list_optional
+from waggle.forge.drivers.base import list_optional
 from waggle.forge.drivers.gitlab_notes import build_reviews, has_approval, list_editors
-from waggle.forge.drivers.gitlab_pipelines import Pipelines
+from waggle.forge.drivers.gitlab_pipelines import GitLabPipelines
 from waggle.forge.drivers.gitlab_text import escape_quick_actions, format_title
 from waggle.forge.errors import ForgeError, make_bad_response_error, make_missing_label_error
 from waggle.forge.http import PAGES_MAX, HttpClient, Params
 from waggle.forge.model import (
     Access,
-    CiCheck,
     Comment,
-    CommitStatus,
     Issue,
     IssueLink,
     LabelEvent,
@@ -57,7 +55,7 @@ def _list_token_variables(host: str, environ: Mapping[str, str]) -> list[str]:
     return ["GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN"] if host == chosen else []
 
 
-class GitLabDriver(HttpDriver):
+class GitLabDriver(GitLabPipelines):
     """A `ForgeDriver` for one GitLab project.
 
     Confidential issues and internal notes are left out. Their text would otherwise reach the log
@@ -85,8 +83,6 @@ class GitLabDriver(HttpDriver):
 
     def __init__(self, client: HttpClient) -> None:
         super().__init__(client)
-        self._project = client.repository_path
-        self._pipelines = Pipelines(client)
         self._can_write_by_login: dict[str, bool] = {}
         self._commented_paths: set[str] = set()
 
@@ -377,17 +373,3 @@ class GitLabDriver(HttpDriver):
         """Run a quick action, which leaves no comment. The REST API cannot ask a second time."""
         body = " ".join(["/request_review", *(f"@{login}" for login in logins)])
         self._client.send("POST", f"{self._get_path(pull)}/notes", object, {"body": body})
-
-    # --- CI --------------------------------------------------------------------------------------
-
-    def list_checks(self, pull: PullRequest) -> list[CiCheck]:
-        return self._pipelines.list_checks(pull)
-
-    def read_check_log(self, check: CiCheck) -> str:
-        return self._pipelines.read_log(check)
-
-    def can_set_status(self, pull: PullRequest) -> bool:
-        return self._pipelines.can_set_status(pull)
-
-    def set_status(self, pull: PullRequest, status: CommitStatus) -> None:
-        self._pipelines.set_status(pull, status)

@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from waggle.forge.drivers.base import list_optional
+from waggle.forge.drivers.base import HttpDriver, list_optional
 from waggle.forge.drivers.gitlab_responses import Commit, Job, MergeRequest, Pipeline
 from waggle.forge.http import HttpClient
 from waggle.forge.model import CheckState, CiCheck, CommitStatus, PullRequest
@@ -25,11 +25,11 @@ _DECISIVE_STATUSES = {"pending", "running", "success", "failed"}
 """If a pipeline has a job with one of these, a further success cannot change its result."""
 
 
-class Pipelines:
-    """The CI results of one project's merge requests."""
+class GitLabPipelines(HttpDriver):
+    """The part of the GitLab driver that reads and reports CI results."""
 
     def __init__(self, client: HttpClient) -> None:
-        self._client = client
+        super().__init__(client)
         self._project = client.repository_path
         self._accepts_status: dict[str, bool] = {}
 
@@ -48,7 +48,7 @@ class Pipelines:
             checks = self._describe_jobs(pipeline, statuses, CHILD_PIPELINE_DEPTH_MAX)
         return sorted(checks, key=lambda check: check.name)
 
-    def read_log(self, check: CiCheck) -> str:
+    def read_check_log(self, check: CiCheck) -> str:
         path = f"{self._project}/jobs/{quote(check.log_id, safe='')}/trace"
         return self._client.read_log(path) if check.log_id else ""
 
@@ -132,9 +132,8 @@ class Pipelines:
         Another project's jobs are left out, because its logs may be more private than this one.
         """
         child = bridge.downstream_pipeline
-        if not (child and depth) or child.project_id != parent.project_id:
-            return []
-        if _get_state(bridge) == "success":
+        has_passed = _get_state(bridge) == "success"
+        if has_passed or not (child and depth) or child.project_id != parent.project_id:
             return []
         return [
             replace(check, name=f"{bridge.name} / {check.name}")
