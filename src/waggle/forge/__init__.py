@@ -33,5 +33,6 @@ pull_description.py  their titles and texts
 pull_notices.py    the comments about them
 feedback.py        plans feedback from failing CI and reviews, up to a cap
 feedback_text.py   cleans CI logs and review comments
+log_excerpt.py     chooses the lines of a log that explain a failure
 hook_output.py     quotes the output of hooks in comments
 """

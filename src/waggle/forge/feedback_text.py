@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Collection, Sequence
 
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
+from waggle.forge.log_excerpt import LINE_CHARS_MAX, select_lines
 from waggle.forge.untrusted_text import clean_text
 from waggle.secretscan.scanner import FINDINGS_MAX, SecretFinding
 from waggle.state.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
@@ -14,9 +15,15 @@ from waggle.utils.text import sanitize_line
 Scanner = Callable[[str], Collection[SecretFinding]]
 REDACTED = "[removed: it may contain a secret]"
 _CUT_NOTICE = "\n[waggle left out the rest: too long.]"
-_LINE_CHARS_MAX = 500
+_LOG_LINES_MAX = 200_000
+_SCANNED_CHARS_MAX = 64_000
+_SCANNED_LINE_CHARS_MAX = 16_000
 _TERMINAL_CODES = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)?")
-_TIMESTAMP = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ", re.MULTILINE)
+_TIMESTAMP = re.compile(
+    # GitLab adds the number of the stream, and a plus sign if the previous line continues.
+    r"\n\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE]\+|^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z (?:\d\w[OE] )?",
+    re.MULTILINE,
+)
 _PRIVATE_KEY = re.compile(
     r"-----BEGIN [A-Z ]*PRIVATE KEY.*?(?:-----END [A-Z ]*PRIVATE KEY[A-Z ]*-----|\Z)", re.DOTALL
 )
@@ -50,30 +57,27 @@ def clean_comment(text: str, scan: Scanner) -> str:
 
 
 def join_log_tails(logs: Sequence[tuple[str, str]], scan: Scanner) -> str:
-    """Return the cleaned ends of the logs of named checks, which share the available space."""
+    """Return excerpts of the logs of named checks, which share the available space."""
     logs = [(name, log) for name, log in logs if log.strip()]
     sections = []
     for name, log in logs:
         heading = f"--- {sanitize_line(name, 80)} ---"
         chars_max = CI_LOG_CHARS_MAX // len(logs) - len(heading) - 2 * len(REDACTED)
-        sections.append(f"{heading}\n{clean_log_tail(log, chars_max, scan)}")
+        sections.append(f"{heading}\n{excerpt_log(log, chars_max, scan)}")
     return _cut_safely("\n".join(sections), scan)[-CI_LOG_CHARS_MAX:] if sections else ""
 
 
-def clean_log_tail(log: str, chars_max: int, scan: Scanner) -> str:
-    """Return the last lines of `log` that fit, without terminal codes and secrets."""
+def excerpt_log(log: str, chars_max: int, scan: Scanner) -> str:
+    """Return the lines that best explain a failure and fit, without terminal codes and secrets."""
     if len(log.encode(errors="replace")) > CHECK_LOG_BYTES_MAX - 4:
         log = log.partition("\n")[2]  # the driver may have cut a secret in two
-    rows = _TERMINAL_CODES.sub("", _TIMESTAMP.sub("", log)).rstrip().split("\n")
+    text = _TERMINAL_CODES.sub("", _TIMESTAMP.sub("", log)).rstrip()
+    rows = text.rsplit("\n", _LOG_LINES_MAX)[-_LOG_LINES_MAX:]
     # A progress bar overwrites its line, and only the last state was visible.
-    visible = (row.rstrip("\r").rpartition("\r")[2] for row in rows)
-    # Secrets are removed before anything is shortened, because half of one is not recognized.
-    text = redact_secrets("\n".join(sanitize_line(row, len(row) + 1) for row in visible), scan)
-    kept: list[str] = []
-    for row in reversed(text.split("\n")):
-        line = sanitize_line(row.rstrip(), _LINE_CHARS_MAX)
-        chars_max -= len(line) + 1
-        if chars_max < 0:
-            break
-        kept.append(line)
-    return "\n".join(reversed(kept))
+    visible = [row.rstrip("\r").rpartition("\r")[2][:_SCANNED_LINE_CHARS_MAX] for row in rows]
+    # Secrets are removed from a much longer excerpt, because half of one is not recognized.
+    scanned = (sanitize_line(row, len(row)) for row in select_lines(visible, _SCANNED_CHARS_MAX))
+    lines = redact_secrets("\n".join(scanned), scan).split("\n")
+    return "\n".join(
+        select_lines([sanitize_line(line.rstrip(), LINE_CHARS_MAX) for line in lines], chars_max)
+    )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from functools import partial
 
-from waggle.forge.feedback_text import clean_log_tail, redact_secrets
+from waggle.forge.feedback_text import excerpt_log, redact_secrets
 from waggle.forge.round import Round
 from waggle.workqueue.integration.model import QueueState
 
@@ -15,11 +15,11 @@ _HOOK_REJECTION = re.compile(r"the \S+ hook .*\n")
 
 
 def quote_hook_output(round_: Round, output: str) -> str:
-    """Return the first line and the end of `output` as a code block, without any secret."""
+    """Return the first line and an excerpt of `output` as a code block, without secrets."""
     scan = partial(round_.space.scan_for_secrets, place="hook output")
     first, _, rest = redact_secrets(round_.driver.redact_token(output), scan).partition("\n")
-    heading = clean_log_tail(first, HOOK_OUTPUT_CHARS_MAX, scan)
-    tail = clean_log_tail(rest, HOOK_OUTPUT_CHARS_MAX - len(heading), scan)
+    heading = excerpt_log(first, HOOK_OUTPUT_CHARS_MAX, scan)
+    tail = excerpt_log(rest, HOOK_OUTPUT_CHARS_MAX - len(heading), scan)
     # Unlike a fence, indentation has no end that the text could contain.
     lines = f"{heading}\n{tail}".strip().splitlines() or ["(no output)"]
     return "\n".join(f"    {line}" for line in lines)
