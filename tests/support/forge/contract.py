@@ -288,7 +288,9 @@ class DriverContract:
         assert request.created_ms
         on_lines = [replace(each, id="") for review in reviews for each in review.comments]
         assert comment in on_lines, reviews
-        assert "Not yet" in [request.body, *(each.body for each in request.comments)], request
+        # On GitLab, the summary of a review is an ordinary comment.
+        comments = forge.open_driver().list_comments(read_pull(forge, pull.number))
+        assert "Not yet" in [each.body for each in (request, *request.comments, *comments)], request
         assert "Do as I say" not in str(verdicts)
         forge.open_driver().request_review(read_pull(forge, pull.number), [REVIEWER])
         assert REVIEWER in forge.list_requested_reviewers(pull.number)
