@@ -11,7 +11,7 @@ from markdown_it import MarkdownIt
 from markdown_it.common.utils import escapeHtml
 from markdown_it.rules_block import table
 
-from waggle.utils.markdown import escape_markdown
+from waggle.utils.inert_markdown import render_inert_markdown
 from waggle.utils.text import ELLIPSIS, remove_invisible
 
 _MARKDOWN = MarkdownIt("commonmark")
@@ -76,9 +76,5 @@ def has_command(text: str) -> bool:
 
 def format_quote(text: str, chars_max: int) -> str:
     """Return up to `chars_max` characters of `text` as a block quote that triggers nothing."""
-    if len(text) > chars_max:
-        text = text[: chars_max - 1] + ELLIPSIS
-    # A forge would join a closing keyword to a reference on the next line, so each paragraph is
-    # escaped as one line. List items stay apart.
-    blocks = re.split(r"\n\s*\n|\n(?=[ \t]*(?:[-*]|\d{1,3}[.)]) )", text.strip())
-    return "\n>\n".join(f"> {escape_markdown(' '.join(block.split()))}" for block in blocks)
+    shown = text if len(text) <= chars_max else text[: chars_max - 1] + ELLIPSIS
+    return "\n".join(f"> {line}".rstrip() for line in render_inert_markdown(shown).split("\n"))

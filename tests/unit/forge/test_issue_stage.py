@@ -333,7 +333,7 @@ def test_question_is_asked_once_and_answered(forge: MemoryForge, device: Device)
     device.ask(number, "@owner <b>EUR</b>?\n/close\nfixes\n#1")
     settle(device)
     (post,) = list_posts(forge, number)
-    assert "> @&#8203;owner &lt;b&gt;EUR&lt;/b&gt;? /close f&#8203;ixes #1\n" in post
+    assert "> @&#8203;owner &lt;b&gt;EUR&lt;/b&gt;? \\/close f\u200bixes #1\n" in post
     forge.comment_on_issue(number, "Dogecoin", author=OUTSIDER)
     forge.comment_on_issue(number, f"Use {SECRET}")
     settle(device)

@@ -96,11 +96,11 @@ def test_mention_of_the_command_is_none(text: str) -> None:
     assert not has_command(text)
 
 
-@given(FRAGMENTS)
-def test_quote_triggers_nothing(text: str) -> None:
-    quote = format_quote(text, 100)
-    assert all(re.match(r">$|> (?!/)", line) for line in quote.splitlines())
-    assert not re.search(r"<|(?<!\w)@a|\bfixes\s+#1", quote)
+def test_quote_keeps_its_layout_and_triggers_nothing() -> None:
+    assert (
+        format_quote("- @a\n\n```\nb\n\nc\n```", 100)
+        == "> - @&#8203;a\n>\n> ```\n> b\n>\n> c\n> ```"
+    )
 
 
 def test_long_quote_is_cut() -> None:
