@@ -364,14 +364,12 @@ class Context:
 
     def reopen_space(self) -> None:
         """Open the space again on its next use, because the store's settings have changed."""
-        if self._space is not None and not self._space_is_borrowed:
-            self._space.close()
+        self.close()
         self._space, self._space_is_borrowed = None, False
 
     def switch_to_memory_copy(self) -> None:
         """Continue with a read-only copy of the space in memory, because the disk is full."""
-        if self._space is not None and not self._space_is_borrowed:
-            self._space.close()  # An open space would keep its locks.
+        self.close()  # An open space would keep its locks.
         self._space = self.open_space(copy=True)
 
     @property

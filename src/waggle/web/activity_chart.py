@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from waggle.state.runs import EndedRun
 from waggle.utils.clock import timestamp_to_millis
+from waggle.web.diff_align import merge_spans
 
 
 class Bar(Struct, frozen=True):
@@ -61,7 +62,7 @@ def _summarize_client(
     scale = 1000 / max(end_ms - begin_ms, 1)
 
     def build_bars(spans: Iterable[tuple[int, int]], *, paused: bool) -> Iterable[Bar]:
-        for start, end in _merge_spans(spans):
+        for start, end in merge_spans(spans):
             left, right = max(start, begin_ms) - begin_ms, min(end, end_ms) - begin_ms
             if right > left:
                 yield Bar(int(left * scale), max(int((right - left) * scale), 4), paused)
@@ -74,14 +75,3 @@ def _summarize_client(
         bars=(*build_bars(paused, paused=True), *build_bars(worked, paused=False)),
         note=pause_notes[-1] if pause_notes else "",
     )
-
-
-def _merge_spans(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    """Sort `spans` and merge those that touch or overlap."""
-    merged: list[tuple[int, int]] = []
-    for start, end in sorted(spans):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(end, merged[-1][1])
-        else:
-            merged.append((start, end))
-    return merged

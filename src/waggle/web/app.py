@@ -81,21 +81,18 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
             try:
                 view = page(context, page_request)
                 return HTMLResponse(site.render_page(context, view, actions), view.status)
-            except WaggleError as error:
-                view = _build_error_view(error)
             except Exception as error:  # noqa: BLE001 - report a bug like any other error
-                traceback.print_exc()
-                view = _build_error_view(
-                    wrap_unexpected_error(
-                        error, "Please report this bug and include the output of `waggle web`."
-                    )
-                )
+                view = _build_error_view(error)
             return HTMLResponse(site.render_page(context, view, actions), view.status)
 
     return handle_request
 
 
-def _build_error_view(error: WaggleError) -> PageView:
+def _build_error_view(error: Exception) -> PageView:
+    if not isinstance(error, WaggleError):
+        traceback.print_exception(error)
+        hint = "Please report this bug and include the output of `waggle web`."
+        error = wrap_unexpected_error(error, hint)
     return PageView(
         template="error.html",
         title="Something went wrong",
@@ -117,20 +114,15 @@ async def _submit_form_and_redirect(request: Request) -> Response:
         action = await run_in_threadpool(
             site.actions.submit_form, request.path_params["name"], fields
         )
-    except WaggleError as error:
-        return HTMLResponse(await run_in_threadpool(_render_error_page, site, error), 400)
     except Exception as error:  # noqa: BLE001 - as above
-        traceback.print_exc()
-        reported = wrap_unexpected_error(
-            error, "Please report this bug and include the output of `waggle web`."
-        )
-        return HTMLResponse(await run_in_threadpool(_render_error_page, site, reported), 500)
+        status = 400 if isinstance(error, WaggleError) else 500
+        return HTMLResponse(await run_in_threadpool(_render_error_page, site, error), status)
     back = (fields.get("back") or ["/"])[0]
     path = back if back.startswith("/") and not back.startswith("//") else "/"
     separator = "&" if "?" in path else "?"
     return RedirectResponse(f"{site.root}{path}{separator}action={action.key}", 303)
 
 
-def _render_error_page(site: Site, error: WaggleError) -> str:
+def _render_error_page(site: Site, error: Exception) -> str:
     with site.open_context() as context:
         return site.render_page(context, _build_error_view(error), site.actions.running)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, lru_cache
 from hashlib import blake2b
 
 import msgspec
@@ -18,6 +18,7 @@ from waggle.commands.results.review_diff import list_review_diffs
 from waggle.commands.status.attention import Need
 from waggle.commands.tasks.listing import task_show
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, votes
 from waggle.ranking.ballot import BallotCandidate
@@ -101,8 +102,9 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     """Build a task's page: a comparison of its candidates, or its details if it has none."""
     task = context.resolve_task(request.path["task"])
     outcome = leaderboard.rank_candidates(context.space, task.id)
+    agent_question = need.why if (need := _find_need(request, task, "input")) else ""
     if not outcome.places:
-        return _build_page_without_candidates(context, task, _find_agent_question(request, task))
+        return _build_page_without_candidates(context, task, agent_question)
     groups = _group_identical_candidates(outcome)
     names_hidden = request.get_query_param("names") == "no"
     if names_hidden:
@@ -143,8 +145,8 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "compared": diff,
             "anchor_id": request.get_query_param("at"),
             "anchor": _parse_comment_anchor(request, diff),
-            "question": None if names_hidden else _find_tiebreak_question(request, task),
-            "agent_question": "" if names_hidden else _find_agent_question(request, task),
+            "question": None if names_hidden else _find_need(request, task, "question"),
+            "agent_question": "" if names_hidden else agent_question,
             "queue_state": queue_status.state if queue_status and queue_status.result else "",
             "diffs": {
                 review_diff.candidate: review_diff
@@ -290,33 +292,28 @@ def _sum_pass_counts(check_results: Iterable[CheckResult], *, hidden: bool) -> P
     return PassCount(total - sum(check.fails for check in test_runs), total) if test_runs else None
 
 
-_LINE_COUNT_CACHE: dict[tuple[str, str | None, str], str] = {}
-"""Formatted line counts by repository, base and commit. They never change."""
-_LINE_COUNT_CACHE_MAX = 10_000
+@lru_cache(64)
+def _count_changed_lines(
+    git_dir: str, base: str | None, ids: tuple[str, ...]
+) -> Mapping[str, tuple[int, int]]:
+    return count_changed_lines(Repository(git_dir, None), base, ids)
 
 
 def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
-    """Return the added and removed line counts of each candidate, or else its size."""
-    common_dir = context.repository.common_dir
-    if len(_LINE_COUNT_CACHE) > _LINE_COUNT_CACHE_MAX:
-        _LINE_COUNT_CACHE.clear()
+    """Return each candidate's added and removed lines, or its size if they cannot be counted."""
     commits_by_base: dict[str | None, list[str]] = {}
     for candidate in ranked:
-        is_cached = (common_dir, candidate.base, candidate.commit) in _LINE_COUNT_CACHE
-        if candidate.commit is None or is_cached or candidate.size >= LINES_BYTES_MAX:
-            continue
-        if context.space.objects.is_object_readable(candidate.commit):
-            commits_by_base.setdefault(candidate.base, []).append(candidate.commit)
-    for base, commits in commits_by_base.items():
-        for commit, (added, removed) in count_changed_lines(
-            context.repository, base, commits
-        ).items():
-            _LINE_COUNT_CACHE[common_dir, base, commit] = f"+{added} \N{MINUS SIGN}{removed}"
-    return [
-        _LINE_COUNT_CACHE.get((common_dir, candidate.base, candidate.commit or ""))
-        or format_size(candidate.size)
-        for candidate in ranked
-    ]
+        commit = candidate.commit if candidate.size < LINES_BYTES_MAX else None
+        if commit and context.space.objects.is_object_readable(commit):
+            commits_by_base.setdefault(candidate.base, []).append(commit)
+    labels = {
+        (base, commit): f"+{added} \N{MINUS SIGN}{removed}"
+        for base, ids in commits_by_base.items()
+        for commit, (added, removed) in _count_changed_lines(
+            context.repository.common_dir, base, tuple(sorted(ids))
+        ).items()
+    }
+    return [labels.get((item.base, item.commit or "")) or format_size(item.size) for item in ranked]
 
 
 # --- per-test results ----------------------------------------------------------------------------
@@ -456,17 +453,10 @@ def _list_opinions(context: Context, groups: Sequence[Sequence[Place]]) -> list[
     ]
 
 
-def _find_tiebreak_question(request: PageRequest, task: Task) -> Need | None:
-    pending = request.needs.waits
+def _find_need(request: PageRequest, task: Task, kind: str) -> Need | None:
     return next(
-        (need for need in pending if need.kind == "question" and need.task == task.id), None
+        (item for item in request.needs.waits if (item.kind, item.task) == (kind, task.id)), None
     )
-
-
-def _find_agent_question(request: PageRequest, task: Task) -> str:
-    """Return what an agent asked about `task`, or "" if none waits for an answer."""
-    pending = request.needs.waits
-    return next((need.why for need in pending if need.kind == "input" and need.task == task.id), "")
 
 
 def _find_applied_author(context: Context, task: Task) -> str | None:

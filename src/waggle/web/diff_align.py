@@ -10,7 +10,7 @@ import re
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
-from itertools import zip_longest
+from itertools import accumulate, zip_longest
 from typing import Literal
 
 from msgspec import Struct
@@ -116,7 +116,10 @@ def align_edits(
 ) -> Iterator[AlignedRow]:
     """Yield the side-by-side rows of two diffs, with `context` lines around each change."""
     sides = _EditCursor(left), _EditCursor(right)
-    for begin, end in _merge_context_ranges([*left, *right], len(base), context):
+    for begin, end in merge_spans(
+        (max(0, edit.start - context), min(len(base), edit.end + context))
+        for edit in (*left, *right)
+    ):
         starts_hunk = True
         for base_index in range(begin, end + 1):
             for cells in zip_longest(
@@ -135,20 +138,15 @@ def align_edits(
                 starts_hunk = False
 
 
-def _merge_context_ranges(edits: Iterable[Edit], line_count: int, context: int) -> Iterator[Span]:
-    """Yield the base ranges around the edits, merging those that touch."""
-    begin, end = -1, -1
-    for edit in sorted(edits, key=lambda item: (item.start, item.end)):
-        start, stop = max(0, edit.start - context), min(line_count, edit.end + context)
-        if begin < 0:
-            begin, end = start, stop
-        elif start <= end:
-            end = max(end, stop)
+def merge_spans(spans: Iterable[Span]) -> list[Span]:
+    """Return `spans` in order, with those that overlap or touch joined."""
+    merged: list[Span] = []
+    for start, end in sorted(spans):
+        if merged and start <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(end, merged[-1][1])
         else:
-            yield begin, end
-            begin, end = start, stop
-    if begin >= 0:
-        yield begin, end
+            merged.append((start, end))
+    return merged
 
 
 class _EditCursor:
@@ -208,7 +206,5 @@ def find_differing_spans(old: str, new: str) -> tuple[tuple[Span, ...], tuple[Sp
 
 def _to_character_spans(tokens: Sequence[str], token_ranges: Iterable[Span]) -> tuple[Span, ...]:
     """Convert ranges of tokens to ranges of characters."""
-    starts = [0]
-    for token in tokens:
-        starts.append(starts[-1] + len(token))
+    starts = [0, *accumulate(map(len, tokens))]
     return tuple((starts[begin], starts[end]) for begin, end in token_ranges if end > begin)

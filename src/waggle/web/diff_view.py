@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.git.locate import Repository
-from waggle.web.diff_align import AlignedRow, Cell, Edit, align_edits, parse_edits
+from waggle.web.diff_align import AlignedRow, Cell, align_edits, parse_edits
 from waggle.web.highlight import detect_language, highlight_lines, split_runs_at_marks
 from waggle.worktree.commits import (
     ABSENT,
@@ -63,10 +63,6 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
     removed: int
     skip_reason: str
     """The reason why no lines are shown, if any."""
-
-    def parse_patch(self, max_lines: int) -> Sequence[Edit]:
-        """Return the edits to the base's lines, up to about `max_lines` of them."""
-        return parse_edits(self.patch, max_lines)
 
 
 @lru_cache(8)
@@ -251,7 +247,8 @@ def _attach_hunks(
     chars_max: int,
 ) -> list[ComparedFile]:
     """Return `files` with their rendered hunks, as far as the line limits allow."""
-    texts = _read_base_files(git_dir, [file for file in files if not file.skip_reason])
+    blobs = (_get_base_blob(file) for file in files if not file.skip_reason)
+    texts = _read_blob_lines(git_dir, tuple(filter(None, blobs)))
     rendered = []
     for file in files:
         blob = _get_base_blob(file)
@@ -270,13 +267,6 @@ def _get_base_blob(file: ComparedFile) -> str:
     return next((side.old_blob for side in (file.left, file.right) if side), "")
 
 
-def _read_base_files(git_dir: str, files: Iterable[ComparedFile]) -> Mapping[str, Sequence[str]]:
-    """Return the lines of the base version of `files`, omitting those that are too large."""
-    return _read_blob_lines(
-        git_dir, tuple(blob for file in files if (blob := _get_base_blob(file)))
-    )
-
-
 @lru_cache(4)
 def _read_blob_lines(git_dir: str, ids: tuple[str, ...]) -> Mapping[str, Sequence[str]]:
     repository = Repository(git_dir, None)
@@ -293,20 +283,18 @@ def _render_file(
     file: ComparedFile, base: Sequence[str], skip: int, max_lines: int, chars_max: int
 ) -> ComparedFile:
     left, right = (
-        side.parse_patch(skip + max_lines) if side else () for side in (file.left, file.right)
+        parse_edits(side.patch, skip + max_lines) if side else ()
+        for side in (file.left, file.right)
     )
-    rows, seen = list[AlignedRow](), 0
+    hunks, seen = list[list[AlignedRow]](), 0
     for row in align_edits(base, left, right):
         if seen >= skip + max_lines:
             break
         if seen >= skip:
-            rows.append(row)
+            if row.starts_hunk or not hunks:
+                hunks.append([])
+            hunks[-1].append(row)
         seen += row.changed_line_count
-    hunks: list[list[AlignedRow]] = []
-    for row in rows:
-        if row.starts_hunk or not hunks:
-            hunks.append([])
-        hunks[-1].append(row)
     language_name = detect_language(file.path)
     return replace(
         file,

@@ -165,13 +165,13 @@ class TaskCard(Struct, frozen=True):
 
 
 def _group_tasks_by_state(
-    context: Context, request: PageRequest
+    context: Context, request: PageRequest, query: str = ""
 ) -> Mapping[str, Sequence[TaskCard]]:
-    """Return the running, waiting, ready and done tasks, grouped by state."""
-    cards: dict[str, list[TaskCard]] = {"running": [], "waiting": [], "ready": [], "done": []}
+    """Return the tasks whose titles contain `query`, by state."""
+    cards: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
     for state, task, title, detail in _iter_task_states(context, request):
-        if state in cards:
-            cards[state].append(TaskCard(task, title, detail))
+        if query.casefold() in title.casefold():
+            cards.setdefault(state, []).append(TaskCard(task, title, detail))
     return cards
 
 
@@ -218,17 +218,12 @@ def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[st
 
 def build_task_board_page(context: Context, request: PageRequest) -> PageView:
     """Build the task board, with all tasks grouped by state."""
-    columns: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
-    query = request.get_query_param("find").casefold()
-    for state, task, title, detail in _iter_task_states(context, request):
-        if query in title.casefold():
-            columns.setdefault(state, []).append(TaskCard(task, title, detail))
     return PageView(
         template="tasks.html",
         title="Tasks",
         nav="tasks",
         values={
-            "columns": columns,
+            "columns": _group_tasks_by_state(context, request, request.get_query_param("find")),
             "cards_max": CARDS_MAX,
             "find": request.get_query_param("find"),
         },

@@ -177,7 +177,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
             start = x
             # Put tests that always pass first, so that the failures stand out.
             for column in sorted(group, key=_column_sort_key):
-                placed.append(_place_column(column, x))
+                placed.append(replace(column, x=x))
                 x += step
             files.append(ColumnLabel(start, x - start, _truncate_label(file, x - start)))
             x += _GAP
@@ -196,10 +196,6 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
 
 def _column_sort_key(column: Column) -> tuple[bool, int, str]:
     return column.base != PASSES, -column.pass_count, column.name
-
-
-def _place_column(column: Column, x: int) -> Column:
-    return replace(column, x=x)
 
 
 def _truncate_label(text: str, width: int) -> str:

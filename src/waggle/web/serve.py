@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import socket
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated
@@ -80,19 +81,14 @@ def _prompt_to_set_key_passphrase(context: Context) -> None:
 
 
 def _open_listener(port: int) -> socket.socket:
-    listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        listener.bind(("127.0.0.1", port))
+        return socket.create_server(("127.0.0.1", port))
     except OSError as error:
-        listener.close()
         raise WaggleError(
             "busy",
-            f"cannot listen on port {port}: {error.strerror}",
+            f"cannot listen on port {port}: {os.strerror(error.errno or 0)}",
             "Omit --port to use a free one.",
         ) from error
-    listener.listen()  # early connections wait until the server is ready
-    return listener
 
 
 def _run_server(

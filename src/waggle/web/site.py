@@ -48,9 +48,9 @@ class PageRequest(Struct, frozen=True, kw_only=True):
     query: Mapping[str, str]
     needs: Needs
 
-    def get_query_param(self, name: str, default: str = "") -> str:
+    def get_query_param(self, name: str) -> str:
         """Return a query parameter, or `default` if it is absent."""
-        return self.query.get(name, default)
+        return self.query.get(name, "")
 
     def get_query_int(self, name: str, default: int, maximum: int) -> int:
         """Return a non-negative query parameter capped at `maximum`, or `default` if invalid."""

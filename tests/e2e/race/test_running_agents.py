@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
+from waggle.agents.races import running
+from waggle.agents.races.event_log import record_race_state
+from waggle.agents.races.run_planning import plan_runs_and_claim_task
 from waggle.agents.races.running import list_running_agents
 from waggle.log.entry import Agent
-from waggle.space import Draft
-from waggle.state.runs import RunEnd, RunPhase
+from waggle.space import Draft, LocalSpace
+from waggle.state.runs import RunEnd, RunPhase, list_open_runs
+from waggle.state.task_entries import TaskAdd
 
 
 def write_waiting_agent(workspace: Workspace) -> str:
@@ -56,6 +61,25 @@ def test_a_races_agent_is_shown_in_its_tests_and_not_afterwards(workspace: Works
         assert list_running_agents(space) == []
     phases = [entry["phase"] for entry in workspace.entries("run.phase")]
     assert phases == ["setup", "agent", "tests", "over"]
+
+
+def test_another_devices_race_is_listed_only_while_it_sends_heartbeats(
+    space: LocalSpace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    me = Agent(name="me")
+    task = space.append(Draft(body=TaskAdd(title="paint")), me).id
+    plan_runs_and_claim_task(space, task, ["true"], me)
+    space.append(Draft(body=RunPhase(task=task, slot=1, phase="agent")), me)
+    (before,) = list_open_runs(space.refresh_view(), 0, task)
+    record_race_state(space, task, "alive")
+    (after,) = list_open_runs(space.refresh_view(), 0, task)
+    assert (after.phase, after.started_at) == ("agent", before.started_at)
+    assert after.seen_at > before.seen_at
+
+    monkeypatch.setattr(LocalSpace, "replica", "another", raising=False)
+    assert len(list_running_agents(space)) == 1
+    monkeypatch.setattr(running, "RACE_SILENCE_MS_MAX", -1)
+    assert list_running_agents(space) == []
 
 
 def test_diff_and_transcript_with_several_agents_and_a_resumed_one(workspace: Workspace) -> None:

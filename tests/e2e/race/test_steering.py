@@ -74,6 +74,14 @@ def test_race_takes_an_edit_from_another_device_and_revises_a_finished_candidate
     assert result["winner"]["id"] == result["runs"][2]["candidate"]
 
 
+def test_one_time_limit_covers_an_agents_restarts(workspace: Workspace) -> None:
+    agent = workspace.write_agent("slow", "import time\ntime.sleep(60)")
+    race = workspace.start("race", "go", "--agent", agent, "--timeout", "6")
+    workspace.waggle("remark", race.wait_for_event("started")["task"], "hurry")
+    (run,) = race.finish().result["runs"]
+    assert (run["status"], run["duration_ms"] // 1000) == ("timeout", 6)
+
+
 def test_plain_command_restarts_with_its_task_the_message_and_its_files(
     workspace: Workspace,
 ) -> None:

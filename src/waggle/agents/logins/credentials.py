@@ -21,7 +21,7 @@ import re
 import shutil
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -296,6 +296,17 @@ class LoginManager:
             if self._now_ms() >= helper.renew_at_ms:
                 written += self._renew_helper_output(home, path, helper)
         return written
+
+    @contextlib.asynccontextmanager
+    async def keep_synced(self) -> AsyncIterator[None]:
+        """Sync the logins while the block runs, and once more after it."""
+        ended = asyncio.Event()
+        job = asyncio.create_task(self.sync_periodically(ended))
+        try:
+            yield
+        finally:
+            ended.set()
+            await asyncio.shield(job)
 
     async def sync_periodically(self, ended: asyncio.Event) -> None:
         """Sync the logins periodically while a race runs, and once more when it has ended."""

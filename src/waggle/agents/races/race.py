@@ -135,7 +135,8 @@ class Race:
         was_killed = was_race_interrupted(self.space, self.task.id)
         async with stop_requests.hold_race(self.space, self.task.id, self._start_and_stop_runs):
             before = await self._snapshot_repository()
-            await self._run_all()
+            async with self._logins.keep_synced():
+                await self._run_all()
             after = await self._snapshot_repository()
             if not (self.only_slots and was_killed):  # otherwise other runs may still be incomplete
                 os.remove(self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER))
@@ -157,8 +158,6 @@ class Race:
             )
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
-        finished = asyncio.Event()
-        login_task = asyncio.create_task(self._logins.sync_periodically(finished))
         try:
             runs = select_runs(self.space, self.task, self.only_slots)
             while runs:
@@ -169,9 +168,8 @@ class Race:
             await self._baseline_task
             await self._compare_candidates()
         finally:
-            finished.set()
             self._baseline_task.cancel()
-            await asyncio.wait({self._baseline_task, login_task})
+            await asyncio.wait({self._baseline_task})
 
     async def _snapshot_repository(self) -> change_monitor.RepositorySnapshot | None:
         """Return a snapshot of the user's repository if agents can write to it, otherwise None.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import PurePath
 from typing import Annotated
 
 import psutil
@@ -47,15 +48,9 @@ _PUSH_NOTES = (
 def get_filesystem_type(path: str) -> str:
     """Return the type of the file system that holds `path`, or `unknown`."""
     real_path = os.path.realpath(path)
-    best = ("", "unknown")
-    for mount in psutil.disk_partitions(all=True):
-        mount_point = mount.mountpoint
-        is_inside = real_path == mount_point or real_path.startswith(
-            mount_point.rstrip(os.sep) + os.sep
-        )
-        if is_inside and len(mount_point) >= len(best[0]):
-            best = (mount_point, mount.fstype.lower())
-    return best[1]
+    types = {mount.mountpoint: mount.fstype.lower() for mount in psutil.disk_partitions(all=True)}
+    parents = (real_path, *map(str, PurePath(real_path).parents))
+    return next((types[parent] for parent in parents if parent in types), "unknown")
 
 
 def _parse_operator_key(text: str) -> str:

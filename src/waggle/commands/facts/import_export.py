@@ -163,28 +163,25 @@ class _FactImporter:
                 self.existing += 1
             else:
                 drafts.append((number, draft))
+        self._append_or_split(drafts)
+
+    def _append_or_split(self, drafts: list[tuple[int, Draft]]) -> None:
+        """Append the numbered `drafts` together, or one by one if any of them is invalid."""
+        context = self.context
         try:
-            self._append_drafts([draft for _, draft in drafts])
+            for write in context.space.append_all([draft for _, draft in drafts], context.agent):
+                self.written_ids.add(write.id)
+                self.added += write.fresh
+                self.existing += not write.fresh
         except WaggleError as error:
             if error.code not in _LINE_ERROR_CODES:
                 raise
-            self._append_individually(drafts)
-
-    def _append_individually(self, drafts: Iterable[tuple[int, Draft]]) -> None:
-        for number, draft in drafts:
-            try:
-                self._append_drafts([draft])
-            except WaggleError as error:
-                if error.code not in _LINE_ERROR_CODES:
-                    raise
+            if len(drafts) == 1:
                 reason = f"{error.message}. {error.next_step}"
-                self.bad_lines.append(BadLine(line=number, reason=reason))
-
-    def _append_drafts(self, drafts: list[Draft]) -> None:
-        for write in self.context.space.append_all(drafts, self.context.agent):
-            self.written_ids.add(write.id)
-            self.added += write.fresh
-            self.existing += not write.fresh
+                self.bad_lines.append(BadLine(line=drafts[0][0], reason=reason))
+            else:
+                for draft in drafts:
+                    self._append_or_split([draft])
 
     def _build_draft(self, line: FactLine) -> Draft | None:
         """Return the draft for `line`, or None if its value is already current."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
@@ -19,10 +18,11 @@ from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
-from waggle.worktree import commits, run_dirs
+from waggle.worktree import commits
 
 
 class Combined(Model, frozen=True, kw_only=True):
@@ -88,8 +88,7 @@ def combine(
     )
     base = task.body.base or candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
-    directory = tempfile.mkdtemp(prefix="combine-", dir=context.worktrees_dir)
-    try:
+    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))
         authors = " and ".join(
@@ -112,8 +111,6 @@ def combine(
             )
         record_judgement(context.space, written.id, judgement, lambda _number: None)
         compare_with_rivals(context, suite, task)
-    finally:
-        run_dirs.remove_run_dir(directory)
     verdict, test_runs = judgement.verdict, judgement.visible.test_runs
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
     return Combined(

@@ -257,7 +257,7 @@ def demo(
         review_race(demo_context, demo_context.resolve_task(first.task), judge)
         result = _run_race(demo_context, RaceRequest(resume=True, task=first.task))
         phases.emit_phase_heading(len(PHASES), result.task)
-        applied = _apply_winner(demo_context, result)
+        applied = apply(demo_context, result.task).paths if result.winner else []
     finally:
         demo_context.close()
     winner = result.choice.winner
@@ -312,12 +312,6 @@ def _run_race(demo_context: Context, request: RaceRequest) -> RaceResult:
     if not isinstance(result, RaceResult):
         raise TypeError("expected a RaceResult")
     return result
-
-
-def _apply_winner(demo_context: Context, result: RaceResult) -> list[str]:
-    if result.winner is None:
-        return []
-    return apply(demo_context, result.task).paths
 
 
 def _passes_test(test: str, project: str) -> bool:

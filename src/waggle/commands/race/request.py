@@ -373,16 +373,15 @@ def save_request(context: Context, task: Task, request: RaceRequest) -> None:
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
     allow_list.save_race_hosts(context, task, request.network)
     # Earlier versions reject options that they do not know, so unused ones are left out.
-    defaults = msgspec.structs.asdict(RaceRequest())
     paths = collect_test_options(context, request, TestOptions)
     options = msgspec.structs.asdict(request) | {  # A later command may run in another directory.
         "writable": paths.writable,
         "readable": paths.readable,
         "exam_files": request.exam_files and os.path.join(context.cwd, request.exam_files),
     }
-    used = {name: value for name, value in options.items() if value != defaults[name]}
     write_private_file(
-        context.space.get_run_path(task.id, RACE_REQUEST_FILE), msgspec.json.encode(used).decode()
+        context.space.get_run_path(task.id, RACE_REQUEST_FILE),
+        msgspec.json.encode(_drop_defaults(options)).decode(),
     )
 
 
@@ -396,7 +395,8 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     # Decode without a type: msgspec does not support bounds on optional numbers.
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
     original = RaceRequest(**{**saved, **lists})
-    defaults = msgspec.structs.asdict(RaceRequest())
-    current = msgspec.structs.asdict(request)
-    overrides = {name: value for name, value in current.items() if value != defaults[name]}
-    return msgspec.structs.replace(original, **overrides)
+    return msgspec.structs.replace(original, **_drop_defaults(msgspec.structs.asdict(request)))
+
+
+def _drop_defaults(options: dict[str, object]) -> dict[str, object]:
+    return {name: value for name, value in options.items() if value != getattr(RaceRequest(), name)}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
@@ -17,6 +16,7 @@ from waggle.ranking import candidates
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 from waggle.testrunner import differential, recording
@@ -25,7 +25,6 @@ from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
-from waggle.worktree import run_dirs
 
 
 class Checked(Model, frozen=True, kw_only=True):
@@ -126,8 +125,7 @@ def check(
     selected = lookup.load_candidate(context, candidate)
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
-    directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
-    try:
+    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(
             context,
             task,
@@ -146,8 +144,6 @@ def check(
             context.run_async(_check_answers(suite, task, selected))
             compare_with_rivals(context, suite, task)
         return result
-    finally:
-        run_dirs.remove_run_dir(directory)
 
 
 def _require_allowed_commands(context: Context, task: Task, tests: Sequence[str]) -> None:

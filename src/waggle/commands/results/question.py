@@ -6,6 +6,7 @@ import asyncio
 import os
 import tempfile
 from collections.abc import Iterator, Mapping
+from functools import partial
 from hashlib import blake2b
 from typing import Annotated
 
@@ -23,6 +24,7 @@ from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import Agent
 from waggle.ranking.tiebreak import Answer, Question, get_latest_answer_time
+from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.space import Draft
 from waggle.state.tasks import Task
 from waggle.testrunner import differential
@@ -32,7 +34,6 @@ from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
-from waggle.worktree import run_dirs
 
 MAX_VALUES_SHOWN = 9
 """One for each digit key."""
@@ -184,18 +185,17 @@ def _compare_tied_candidates(
             "Run `waggle choose` to see the ranking.",
         )
 
-    def report_progress(message: str) -> None:
-        context.emit("asking", message, task.id)
-
-    directory = tempfile.mkdtemp(prefix="ask-", dir=context.worktrees_dir)
-    try:
+    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         return asyncio.run(
             differential.run_calls_on_all_candidates(
-                test_env, context.space, task, tied, f"{directory}/result", report_progress
+                test_env,
+                context.space,
+                task,
+                tied,
+                f"{directory}/result",
+                partial(context.emit, "asking", task=task.id),
             )
         )
-    finally:
-        run_dirs.remove_run_dir(directory)
 
 
 def _load_last_question(context: Context, task: Task) -> OpenQuestion:

@@ -259,7 +259,7 @@ def status(context: Context) -> StatusShape:
             {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
         ),
         race=_find_latest_race(context),
-        work=_load_queue_summary(context),
+        work=build_queue_summary(context),
         race_questions=tuple(list_tasks_awaiting_answer(context)),
         forge=list_active_linked_tasks(space),
         retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),
@@ -301,15 +301,6 @@ def _find_latest_race(context: Context) -> LatestRace | None:
         verdict=featured.verdict if featured else None,
         approved=bool(featured and featured.ruled > 0),
         queued=any(get_origin(db, candidate).worked for candidate in names),
-    )
-
-
-def _load_queue_summary(context: Context) -> QueueSummary | None:
-    """Return the queue summary, without loading any queue code if this clone has none."""
-    return (
-        build_queue_summary(context)
-        if os.path.exists(f"{context.space.store_dir}/branch.json")
-        else None
     )
 
 

@@ -131,9 +131,7 @@ async def _execute_with_lock(attempt: AttemptRunner) -> None:
     """Execute `attempt` and remove its directory. An error only leaves the run unfinished."""
     space, task, run = attempt.space, attempt.task, attempt.run
 
-    async with stop_requests.hold_race(space, task.id):
-        finished = asyncio.Event()
-        login_task = asyncio.create_task(attempt.run_context.logins.sync_periodically(finished))
+    async with stop_requests.hold_race(space, task.id), attempt.run_context.logins.keep_synced():
         try:
             await _execute(attempt)
         except WaggleError as error:
@@ -142,8 +140,6 @@ async def _execute_with_lock(attempt: AttemptRunner) -> None:
                 Event(event="unfinished", task=task.id, slot=run.slot, agent=run.name, message=text)
             )
         finally:
-            finished.set()
-            await asyncio.wait({login_task})
             os.remove(space.get_run_path(task.id, race_status.IN_PROGRESS_MARKER))
 
 

@@ -301,11 +301,6 @@ async def _run_worker(
     shutdown = Shutdown(
         worker_context.sign_off, partial(context.emit, "warning"), has_remote=has_remote
     )
-    finished = asyncio.Event()
-    watcher = asyncio.create_task(worker_factory.logins.sync_periodically(finished))
-    try:
+    async with worker_factory.logins.keep_synced():
         summary = await departure.run_supervised(worker, shutdown)
-    finally:
-        finished.set()
-        await watcher
     return summary, build_branch_model(context.space, summary.snapshot)
