@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from waggle.space import LocalSpace
 from waggle.state import forge
-from waggle.state.forge_entries import CiState, ForgePull, PullState, ReviewState
+from waggle.state.forge_entries import CiState, ForgePull, PullState, ReviewState, is_left_alone
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
@@ -45,9 +45,9 @@ class LinkedPullRequest(Model, frozen=True, kw_only=True):
     candidate: str
     """The candidate that it offers."""
     needs_human: str = ""
-    """Why waggle has stopped revising it."""
+    """What waggle leaves to a person at present."""
     taken_over: bool = False
-    """Whether a person has pushed to it, after which waggle leaves it alone."""
+    """Whether a person has taken it over, so that waggle leaves it alone."""
 
 
 class ForgeLinks(Model, frozen=True, kw_only=True):
@@ -106,7 +106,7 @@ def _build_pull_request_model(pull: ForgePull) -> LinkedPullRequest:
         review_answered=pull.review_answered,
         candidate=pull.candidate,
         needs_human=pull.needs_human,
-        taken_over=pull.taken_over,
+        taken_over=is_left_alone(pull),
     )
 
 

@@ -25,6 +25,7 @@ issue_plan.py      plans the changes to tasks
 issue_comments.py  plans the comments on issues, and the answers to questions
 pull_stage.py      observes the branches and their pull requests
 pull_model.py      what was observed about them, as plain values
+pull_conversation.py  reads their reviews and comments
 pull_offers.py     what the merge queue offers for each branch, and its commit status
 pull_planner.py    plans pushes, pull requests and their records
 pull_actions.py    the actions on branches and pull requests

@@ -136,3 +136,16 @@ class AddLabel(Action, frozen=True, kw_only=True):
     def apply(self, round_: Round, /) -> None:
         round_.driver.create_label(self.label, LABEL_COLOR, "")
         round_.driver.add_label(self.item, self.label)
+
+
+class RemoveLabel(Action, frozen=True, kw_only=True):
+    """Take a label off an issue or a pull request."""
+
+    item: Issue | PullRequest
+    label: str
+
+    def describe(self) -> str:
+        return f"remove the label {self.label}"
+
+    def apply(self, round_: Round, /) -> None:
+        round_.driver.remove_label(self.item, self.label)

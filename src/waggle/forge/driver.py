@@ -115,8 +115,7 @@ class ForgeDriver(Protocol):
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
         """Return the pull requests of `branch` into `base` in any state, lowest number first.
 
-        An empty `base` matches any. Those from forks are left out. This can be slow, so an idle
-        poll must not call it.
+        Those from forks are left out. This can be slow, so an idle poll must not call it.
         """
 
     def create_pull_request(

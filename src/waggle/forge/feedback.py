@@ -1,20 +1,33 @@
 """Turn failing CI and requested changes into feedback entries, up to a cap. All of this is pure.
 
 A round is one candidate that received feedback from one source, so two reviewers who respond to the
-same version, or a check that is run again, use only one round.
+same version, or a check that is run again, use only one round. A failure, a request for
+changes, `/waggle` and a trusted bot's line comments start a revision. Other comments go along.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
 from itertools import accumulate
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.forge.model import CiCheck, Review
-from waggle.forge.pull_model import STATUS_NAME, BranchChange, ObservedPull
+from waggle.forge.pull_model import (
+    BATCH_BRANCH,
+    STATUS_NAME,
+    BranchChange,
+    Lane,
+    Notice,
+    ObservedPull,
+    PullsState,
+)
+from waggle.forge.pull_notices import describe_delay, describe_needs_human, describe_unsent_comments
+from waggle.forge.untrusted_text import has_command
 from waggle.state.forge_entries import (
     COMMENTS_MAX,
     CiState,
@@ -23,43 +36,70 @@ from waggle.state.forge_entries import (
     ForgeFeedback,
     ReviewState,
 )
-from waggle.utils.text import format_count, format_truncated_list, sanitize_line
+from waggle.state.remarks import format_location
+from waggle.utils.text import format_count, format_truncated_list
+from waggle.workqueue.integration.forge_state import iter_lineage
 from waggle.workqueue.integration.model import Attempt
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
+_RETRY_SEPARATOR = "~"
+"""Precedes the number in the key of feedback that is sent again after its revision failed."""
 COMMENTS_BYTES_MAX = 24_000
 """The encoded size of one entry's comments, which leaves room for the largest CI log."""
 
 
-class FeedbackPlan(Struct, frozen=True):
-    """The new feedback on a pull request, or why a person has to take over."""
+class FeedbackPlan(Struct, kw_only=True):
+    """The new feedback on a pull request, and the answers to what no agent gets."""
 
-    entries: tuple[ForgeFeedback, ...] = ()
-    needs_human: str = ""
+    entries: list[ForgeFeedback] = []
+    stops: dict[Notice, str] = {}
+    """What is left to a person, with the reasons."""
+    notices: list[Notice] = []
 
 
 class _Request(Struct, frozen=True, kw_only=True):
-    """A CI failure or a review, before it is assigned to tasks."""
+    """A CI failure, a review or a comment, before it is assigned to tasks."""
 
     source: FeedbackSource
     key: str
-    comments: tuple[FeedbackComment, ...]
+    summary: str = "changes were requested"
+    comments: tuple[FeedbackComment, ...] = ()
     log: str = ""
+    starts_revision: bool = True
+    """If not, it only goes along with a request that does."""
+    redo: BranchChange | None = None
+    """The offered change, if it has to be made again on top of what others have pushed."""
 
 
-def summarize_ci(checks: Sequence[CiCheck]) -> CiState:
-    """Return the state of CI, which is pending until every check but waggle's own has ended."""
-    states = {check.state for check in checks if check.name != STATUS_NAME}
-    if "pending" in states:
+def list_relevant_checks(checks: Sequence[CiCheck], settings: ForgeSettings) -> list[CiCheck]:
+    """Return `checks` without waggle's own status and those that the project ignores."""
+    return [
+        check
+        for check in checks
+        if check.name != STATUS_NAME
+        and not any(
+            fnmatchcase(check.name.lower(), glob.lower()) for glob in settings.ignore_checks
+        )
+    ]
+
+
+def summarize_ci(checks: Sequence[CiCheck], settings: ForgeSettings) -> CiState:
+    """Return the state of CI. A failure counts once the checks that need no person have ended."""
+    relevant = list_relevant_checks(checks, settings)
+    states = {check.state for check in relevant if not check.needs_person}
+    if "failure" in states and "pending" not in states:
+        return "failed"
+    if any(check.state == "pending" for check in relevant):
         return "pending"
-    return "failed" if "failure" in states else "passed" if states else "none"
+    return "passed" if states else "none"
 
 
-def list_failing_checks(checks: Sequence[CiCheck]) -> list[CiCheck]:
-    """Return the checks that failed, once CI has ended."""
-    if summarize_ci(checks) != "failed":
+def list_failing_checks(checks: Sequence[CiCheck], settings: ForgeSettings) -> list[CiCheck]:
+    """Return the checks that failed once CI has ended, or else those that were cancelled."""
+    if summarize_ci(checks, settings) != "failed":
         return []
-    return [check for check in checks if check.state == "failure" and check.name != STATUS_NAME]
+    failing = [item for item in list_relevant_checks(checks, settings) if item.state == "failure"]
+    return [check for check in failing if not check.is_cancelled] or failing
 
 
 def build_ci_key(number: int, head: str, failing: Sequence[CiCheck]) -> str:
@@ -68,15 +108,29 @@ def build_ci_key(number: int, head: str, failing: Sequence[CiCheck]) -> str:
     return f"ci:{number}:{head}:{hashlib.sha256(names).hexdigest()[:16]}"
 
 
-def list_open_requests(reviews: Sequence[Review]) -> list[Review]:
-    """Return the reviews that request changes and whose author has not approved since."""
-    requests: list[Review] = []
+def list_standing_reviews(reviews: Sequence[Review]) -> list[Review]:
+    """Return `reviews` without those that their author's later approval has settled."""
+    standing: list[Review] = []
     for review in reviews:
         if review.state == "approved":
-            requests = [item for item in requests if item.author != review.author]
-        elif review.state == "changes_requested":
-            requests.append(review)
-    return requests
+            standing = [item for item in standing if item.author != review.author or _asks(item)]
+        standing.append(review)
+    return standing
+
+
+def _asks(review: Review) -> bool:
+    """Return whether `review` addresses waggle."""
+    return any(map(has_command, (review.body, *(comment.body for comment in review.comments))))
+
+
+def list_open_requests(reviews: Sequence[Review]) -> list[Review]:
+    """Return the reviews that request changes and whose author has not approved since."""
+    approved_at = {item.author: at for at, item in enumerate(reviews) if item.state == "approved"}
+    return [
+        review
+        for at, review in enumerate(reviews)
+        if review.state == "changes_requested" and at > approved_at.get(review.author, -1)
+    ]
 
 
 def summarize_reviews(reviews: Sequence[Review]) -> ReviewState:
@@ -90,12 +144,21 @@ def _build_review_key(number: int, review: Review) -> str:
     return f"review:{number}:{review.id}"
 
 
+def _strip_retry(key: str) -> str:
+    """Return the key of the request that feedback with `key` was made from."""
+    return key.partition(_RETRY_SEPARATOR)[0]
+
+
 def is_review_answered(
     observed: ObservedPull, recorded: Sequence[ForgeFeedback], attempts: Sequence[Attempt]
 ) -> bool:
     """Return whether changes were requested, and the head has a revision for every such review."""
     answered = {
-        change.task: _list_answered_keys(change.candidate, attempts)
+        change.task: {
+            _strip_retry(key)
+            for attempt in iter_lineage(change.candidate, attempts)
+            for key in attempt.feedback
+        }
         for change in observed.head.changes
     }
     requests = list_open_requests(observed.reviews)
@@ -106,77 +169,151 @@ def is_review_answered(
     return bool(requests)
 
 
-def _list_answered_keys(candidate: str, attempts: Sequence[Attempt]) -> set[str]:
-    """Return the feedback that `candidate`, or a version that it was made from, responds to."""
-    by_candidate = {attempt.candidate: attempt for attempt in attempts if attempt.candidate}
-    keys: set[str] = set()
-    while attempt := by_candidate.pop(candidate, None):
-        keys.update(attempt.feedback)
-        candidate = attempt.revises or attempt.rebases or ""
-    return keys
+def join_unsent_comments(
+    observed: ObservedPull, recorded: Sequence[ForgeFeedback], settings: ForgeSettings
+) -> str:
+    """Return the comments that no agent has been sent, newest first."""
+    sent = {entry.feedback_key for entry in recorded}
+    return "\n\n".join(
+        f"{format_location(comment.path, comment.line)}: {comment.text}".removeprefix(": ")
+        for request in reversed(_list_review_requests(observed, settings))
+        if request.key not in sent
+        for comment in request.comments
+    )
 
 
 def plan_feedback(
-    observed: ObservedPull,
-    recorded: Sequence[ForgeFeedback],
-    failed_revisions: Mapping[str, str],
-    settings: ForgeSettings,
+    lane: Lane, observed: ObservedPull, resets: int, state: PullsState, settings: ForgeSettings
 ) -> FeedbackPlan:
-    """Return the feedback on an open pull request that is not yet among the `recorded` entries."""
-    number, changes = observed.pull.number, observed.head.changes
-    for change in changes:
-        if reason := failed_revisions.get(change.candidate):
-            return FeedbackPlan(needs_human=f"the revision failed: {sanitize_line(reason, 300)}")
-    earlier = [entry for entry in recorded if entry.pull == number]
-    seen = {entry.feedback_key for entry in earlier}
-    entries: list[ForgeFeedback] = []
-    for request in _iter_requests(observed):
-        if request.key in seen:
+    """Return what follows from the checks and comments of an open pull request.
+
+    `resets` is the value in its record. A request that is left to a person holds back no other.
+    """
+    number, head = observed.pull.number, observed.head.commit
+    earlier = [entry for entry in state.feedback if entry.pull == number]
+    unsent, stops = _find_unsent_requests(lane, observed, resets, state, settings)
+    plan = FeedbackPlan(stops=stops)
+    comments = [request for request in unsent if request.source == "review" and not request.redo]
+    is_requested = any(request.starts_revision for request in comments) or any(
+        entry.source == "review" and entry.feedback_key in state.pending_keys for entry in earlier
+    )
+    groups = [[request] for request in unsent if request not in comments]
+    if is_requested and any(request.comments for request in comments):
+        groups.append(comments)
+        if lane.offer is None:
+            plan.notices.append(describe_delay(f"{number}-{head}"))
+    elif comments and summarize_reviews(observed.reviews) != "approved":
+        plan.notices.append(describe_unsent_comments(number))
+    for group in groups:
+        entries = [entry for item in group for entry in _build_entries(item, observed, resets)]
+        counted = [entry for entry in (*earlier, *plan.entries) if entry.resets == resets]
+        if reason := _explain_stop(group[-1], entries, counted, settings):
+            plan.stops[describe_needs_human(f"{group[-1].key}-{resets}", head, reason)] = reason
+        else:
+            plan.entries += entries
+    return plan
+
+
+def _find_unsent_requests(
+    lane: Lane, observed: ObservedPull, resets: int, state: PullsState, settings: ForgeSettings
+) -> tuple[list[_Request], dict[Notice, str]]:
+    """Return the requests that are new or may be retried, and the stops for those that failed."""
+    number, head = observed.pull.number, observed.head
+    sent = {_strip_retry(entry.feedback_key): entry for entry in state.feedback}
+    current = {item.candidate for item in (*head.changes, *(lane.offer or head).changes)}
+    is_approved = summarize_reviews(observed.reviews) == "approved"
+    unsent, stops = [], {}
+    for request in _list_requests(lane, observed, settings):
+        entry = sent.get(request.key)
+        failure = state.failed_revisions.get(entry.feedback_key) if entry else None
+        if entry is None:
+            unsent.append(request)
+        elif failure is None or failure.candidate not in current:
             continue
-        assigned = _assign_request(request, observed)
-        if not assigned:
-            what = "the CI failure" if request.source == "ci" else "the review"
-            return FeedbackPlan(needs_human=f"{what} names no file of any task in the batch")
-        for change, comments in assigned.items():
-            if reason := _explain_cap(request, change, earlier, observed, settings):
-                return FeedbackPlan(needs_human=reason)
-            entries.append(
-                ForgeFeedback(
-                    task=change.task,
-                    candidate=change.candidate,
-                    pull=number,
-                    head=observed.head.commit,
-                    feedback_key=request.key,
-                    source=request.source,
-                    comments=_limit_comments(comments),
-                    log=request.log,
+        elif entry.resets < resets:
+            unsent.append(replace(request, key=f"{request.key}{_RETRY_SEPARATOR}{resets}"))
+        elif request.source == "ci" or request.redo or not is_approved:
+            reason, key = f"{request.summary}, and {failure.reason}", f"{number}-{failure.at}"
+            stops[describe_needs_human(key, head.commit, reason, failure.details)] = reason
+    return unsent, stops
+
+
+def _list_requests(lane: Lane, observed: ObservedPull, settings: ForgeSettings) -> list[_Request]:
+    number, requests = observed.pull.number, _list_review_requests(observed, settings)
+    if lane.offer is None:
+        return requests
+    if lane.overlap:
+        change = lane.offer.changes[-1]
+        key = f"redo:{number}:{change.candidate}"
+        summary = "waggle's next commit conflicts with what others have pushed"
+        return [_Request(source="review", key=key, summary=summary, redo=change), *requests]
+    if failing := list_failing_checks(observed.checks, settings):
+        comments = tuple(
+            FeedbackComment(text=f"{check.name} failed: {check.description}".rstrip(": "))
+            for check in failing
+        )
+        key = build_ci_key(number, observed.head.commit, failing)
+        summary = f"CI fails ({format_truncated_list([check.name for check in failing], 3, 80)})"
+        log = observed.ci_log
+        requests.insert(
+            0, _Request(source="ci", key=key, summary=summary, comments=comments, log=log)
+        )
+    return requests
+
+
+def _list_review_requests(observed: ObservedPull, settings: ForgeSettings) -> list[_Request]:
+    """Return a request for each review or comment that has something to say."""
+    bots = {login.lower().removesuffix("[bot]") for login in settings.trusted_reviewers}
+    requests = []
+    for review in list_standing_reviews(observed.reviews):
+        comments = [
+            FeedbackComment(
+                text=item.body,
+                path=item.path or None,
+                line=item.line or None,
+                start_line=item.start_line if item.line and item.start_line != item.line else None,
+                side=item.side,
+            )
+            for item in review.comments
+            if item.body and not item.is_resolved
+        ]
+        # Bots such as Copilot never request changes, and also review when they have found nothing.
+        is_bot = review.author.lower().removesuffix("[bot]") in bots
+        starts_revision = (
+            review.state == "changes_requested" or _asks(review) or (is_bot and bool(comments))
+        )
+        if review.body and (starts_revision or not (is_bot or review.state == "approved")):
+            comments.insert(0, FeedbackComment(text=review.body))
+        if comments or review.state == "changes_requested":
+            requests.append(
+                _Request(
+                    source="review",
+                    key=_build_review_key(observed.pull.number, review),
+                    comments=tuple(comments),
+                    starts_revision=starts_revision,
                 )
             )
-    return FeedbackPlan(tuple(entries))
+    return requests
 
 
-def _iter_requests(observed: ObservedPull) -> Iterator[_Request]:
-    number = observed.pull.number
-    if failing := list_failing_checks(observed.checks):
-        yield _Request(
-            source="ci",
-            key=build_ci_key(number, observed.head.commit, failing),
-            comments=tuple(
-                FeedbackComment(text=f"{check.name} failed: {check.description}".rstrip(": "))
-                for check in failing
-            ),
-            log=observed.ci_log,
+def _build_entries(request: _Request, observed: ObservedPull, resets: int) -> list[ForgeFeedback]:
+    head = observed.head
+    return [
+        ForgeFeedback(
+            task=change.task,
+            candidate=(request.redo or change).candidate,
+            pull=observed.pull.number,
+            head=head.commit,
+            feedback_key=request.key,
+            source=request.source,
+            comments=_limit_comments(comments),
+            log=request.log,
+            resets=resets,
+            redo_on=change.candidate if request.redo else None,
         )
-    for review in list_open_requests(observed.reviews):
-        comments = [FeedbackComment(text=review.body)] if review.body else []
-        comments += [
-            FeedbackComment(text=item.body, path=item.path or None, line=item.line or None)
-            for item in review.comments
-            if item.body
-        ]
-        if comments:  # a bare request gives the agent nothing to do
-            key = _build_review_key(number, review)
-            yield _Request(source="review", key=key, comments=tuple(comments))
+        for change, comments in _assign_request(request, observed).items()
+        if not (request.redo and observed.pull.branch == BATCH_BRANCH)
+    ]
 
 
 def _assign_request(
@@ -197,27 +334,24 @@ def _assign_request(
     return assigned
 
 
-def _explain_cap(
+def _explain_stop(
     request: _Request,
-    change: BranchChange,
-    earlier: Sequence[ForgeFeedback],
-    observed: ObservedPull,
+    entries: Sequence[ForgeFeedback],
+    counted: Sequence[ForgeFeedback],
     settings: ForgeSettings,
 ) -> str:
-    """Return why `change` may not get another round for `request`, or "" if it may."""
-    revised = {
-        entry.candidate
-        for entry in earlier
-        if entry.task == change.task and entry.source == request.source
-    }
+    """Return why the `entries` for `request` may not follow those `counted`, or "" if they may."""
+    what = request.summary
+    if not entries:
+        return what if request.redo else f"{what}, but no file of any task in the batch is named"
     rounds_max = settings.ci_rounds if request.source == "ci" else settings.review_rounds
-    if change.candidate in revised or len(revised) < rounds_max:
-        return ""
-    limit = f"the limit of {format_count(rounds_max, 'revision')} is reached"
-    if request.source == "review":
-        return f"changes were requested, and {limit}"
-    names = [check.name for check in list_failing_checks(observed.checks)]
-    return f"CI fails ({format_truncated_list(names, 3, 80)}), and {limit}"
+    for new in entries:
+        revised = {
+            old.candidate for old in counted if (old.task, old.source) == (new.task, new.source)
+        }
+        if new.candidate not in revised and len(revised) >= rounds_max:
+            return f"{what}, and the limit of {format_count(rounds_max, 'revision')} is reached"
+    return ""
 
 
 def _limit_comments(comments: Sequence[FeedbackComment]) -> tuple[FeedbackComment, ...]:

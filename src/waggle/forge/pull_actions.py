@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 import msgspec
 
 from waggle.errors import WaggleError
-from waggle.forge import pull_description, pull_notices
+from waggle.forge import pull_notices
 from waggle.forge.actions import Action, PostComment
 from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_hook_output
 from waggle.forge.model import CommitStatus, PullRequest
 from waggle.forge.pull_commits import PullCommits, PushRefusedError
-from waggle.forge.pull_model import BranchChange, Notice, Offer
+from waggle.forge.pull_description import describe_offer
+from waggle.forge.pull_model import BranchChange, BranchHead, Notice, Offer
 from waggle.forge.round import Round
+from waggle.merge.tree_merge import MergeConflict
+from waggle.ranking.candidates import read_summary
 from waggle.state.forge_entries import ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.inert_markdown import render_inert_markdown
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.workers.branch_gate import record_hook_rejection
@@ -49,13 +54,25 @@ def _find_open_pull(round_: Round, number: int) -> PullRequest | None:
     return pull if pull is not None and pull.state == "open" else None
 
 
+@contextmanager
+def _ignore_refusal() -> Iterator[None]:
+    """Go on if the forge refuses something optional, unless every request would fail."""
+    try:
+        yield
+    except ForgeError as error:
+        if error.affects_all_requests:
+            raise
+
+
 class PushBranch(Action, frozen=True, kw_only=True):
-    """Merge an offer onto the target and push it, unless the branch has moved from `expected`."""
+    """Push an offer to its branch, unless the branch has moved from `head`."""
 
     branch: str
     offer: Offer
-    expected: str
-    """The branch's commit, or "" if it does not exist."""
+    head: BranchHead | None
+    """None if the branch does not exist."""
+    extends: bool = False
+    """Whether to add a commit to `head`, instead of replacing it with commits on the target."""
     number: int | None = None
     """The branch's open pull request."""
 
@@ -66,11 +83,12 @@ class PushBranch(Action, frozen=True, kw_only=True):
     def apply(self, round_: Round, /) -> None:
         snapshot, store_dir = round_.take_snapshot(), round_.space.store_dir
         git = PullCommits(round_.space, snapshot, round_.merge_cache, round_.environ)
+        expected = self.head.commit if self.head else ""
         try:
-            tip = git.build_commits(self.offer)
-            commit = round_.rewrite(snapshot.target.commit, tip, self.expected)
+            base, tip = self._build_commits(git, snapshot.target.commit)
+            commit = round_.rewrite(base, tip, expected)
             if self.number is None or _find_open_pull(round_, self.number):
-                git.push_branch(self.branch, commit, self.expected)
+                git.push_branch(self.branch, commit, expected)
         except WaggleError as error:
             _remember_refusal(store_dir, self.branch, is_refused=True)
             if isinstance(error, PushRefusedError):
@@ -82,6 +100,19 @@ class PushBranch(Action, frozen=True, kw_only=True):
                 record_hook_rejection(round_.space, snapshot.queue, error)
             raise
         _remember_refusal(store_dir, self.branch, is_refused=False)
+
+    def _build_commits(self, git: PullCommits, target: str) -> tuple[str, str]:
+        """Return the commit that the new ones start from, and the last of them."""
+        if self.head is None or not self.extends:
+            return target, git.build_commits(self.offer)
+        tip = git.extend_branch(self.offer, self.head)
+        if isinstance(tip, MergeConflict):
+            raise WaggleError(
+                "busy",
+                f"nothing was pushed: the change conflicts with other commits on {self.branch}",
+                "Run `waggle forge sync` again.",
+            )
+        return self.head.commit, tip
 
     def _explain_refusal(
         self, round_: Round, changes: Sequence[BranchChange], output: str, *, is_remote: bool
@@ -97,7 +128,7 @@ class PushBranch(Action, frozen=True, kw_only=True):
             if is_remote
             else pull_notices.describe_refused_commit(change.candidate, quote)
         )
-        try:
+        with _ignore_refusal():  # a locked issue must not hide the refusal, which is reported
             item = (
                 driver.get_pull_request(self.number)
                 if self.number
@@ -106,9 +137,6 @@ class PushBranch(Action, frozen=True, kw_only=True):
             if item is not None:
                 key, text = notice.key, notice.text
                 PostComment(subject=self.subject, item=item, key=key, text=text).apply(round_)
-        except ForgeError as error:  # a locked issue must not hide the refusal, which is reported
-            if error.affects_all_requests:
-                raise
 
 
 class OpenPullRequest(Action, frozen=True, kw_only=True):
@@ -121,12 +149,12 @@ class OpenPullRequest(Action, frozen=True, kw_only=True):
         return f"open a {'draft ' if self.offer.is_draft else ''}pull request for {self.branch}"
 
     def apply(self, round_: Round, /) -> None:
-        snapshot, issues = round_.take_snapshot(), read_issue_numbers(round_)
+        title, body = describe_offer(round_, self.offer, read_issue_numbers(round_))
         pull = round_.driver.create_pull_request(
             branch=self.branch,
-            base=snapshot.target.name,
-            title=pull_description.build_title(snapshot, self.offer),
-            body=pull_description.build_text(round_.space, snapshot, self.offer, issues),
+            base=round_.take_snapshot().target.name,
+            title=title,
+            body=body,
             is_draft=self.offer.is_draft,
         )
         # The head is left out, so that the next pass checks what the branch really contains.
@@ -151,24 +179,41 @@ class UpdateDescription(Action, frozen=True, kw_only=True):
 
     number: int
     offer: Offer
-    replaces_title: bool
 
     def describe(self) -> str:
         return "update the description"
 
     def apply(self, round_: Round, /) -> None:
-        pull = _find_open_pull(round_, self.number)
-        if pull is None or not pull_description.is_text_outdated(pull.body, self.offer):
-            return
-        snapshot, issues = round_.take_snapshot(), read_issue_numbers(round_)
-        text = pull_description.build_text(round_.space, snapshot, self.offer, issues)
-        title = pull_description.build_title(snapshot, self.offer)
-        round_.driver.update_pull_request(
-            pull,
-            title=title if self.replaces_title else pull.title,
-            body=pull_description.replace_text(pull.body, text),
-            is_draft=self.offer.is_draft,
-        )
+        if pull := _find_open_pull(round_, self.number):
+            title, body = describe_offer(round_, self.offer, read_issue_numbers(round_), pull)
+            round_.driver.update_pull_request(
+                pull, title=title, body=body, is_draft=self.offer.is_draft
+            )
+
+
+class ReportRevision(Action, frozen=True, kw_only=True):
+    """Say what changed between two records of a pull request, and ask for another review."""
+
+    pull: PullRequest
+    old: ForgePull
+    new: ForgePull
+    reviewers: tuple[str, ...]
+
+    def describe(self) -> str:
+        return "reply that it is revised"
+
+    def apply(self, round_: Round, /) -> None:
+        git = PullCommits(round_.space, round_.take_snapshot(), round_.merge_cache, round_.environ)
+        head, candidate = self.new.head or "", self.new.candidate
+        summary = render_inert_markdown(read_summary(round_.space.view.db, candidate))
+        paths = git.list_revised_paths(self.old.head, head)
+        notice = pull_notices.describe_revision(head, candidate, summary, paths)
+        with _ignore_refusal():  # a locked conversation must not keep the revision from its record
+            key, text = notice.key, notice.text
+            PostComment(subject=self.subject, item=self.pull, key=key, text=text).apply(round_)
+        if self.reviewers:
+            with _ignore_refusal():  # a forge refuses to ask bots, and the pull request's author
+                round_.driver.request_review(self.pull, self.reviewers)
 
 
 class ClosePullRequest(Action, frozen=True, kw_only=True):

@@ -3,25 +3,41 @@
 A commit is waggle's own if merging the candidate that its trailer names onto its parent gives its
 tree. That needs no record of who pushed it, so it also holds for the push of a device that was
 killed before it could write to the log.
+
+A branch that others have reviewed or pushed to is only ever extended. The additional commit names
+the candidate that it replaces as taken back, so that the trailers are right after any merge.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.forge.pull_model import BRANCH_PREFIX, BranchChange, BranchHead, Offer
 from waggle.git.transport import classify_push_failure
-from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.merge.tree_merge import (
+    MemoryTree,
+    MergeCache,
+    MergeConflict,
+    NewCommit,
+    WrittenCommit,
+    write_commits,
+)
 from waggle.space import LocalSpace
 from waggle.utils.markdown import disarm_plain_text
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration import push_errors
 from waggle.workqueue.integration.branch import build_candidate_commit, parse_landed_candidates
-from waggle.workqueue.integration.commit_message import REVERT_TRAILER
+from waggle.workqueue.integration.commit_message import (
+    CANDIDATE_TRAILER,
+    REVERT_TRAILER,
+    append_trailers,
+)
+from waggle.workqueue.integration.forge_state import iter_lineage
 from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import find_separate_push_url, push_refs
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -133,9 +149,20 @@ class PullCommits:
     # --- building --------------------------------------------------------------------------------
 
     def list_changed_paths(self, candidate: str) -> frozenset[str]:
-        """Return the files that a candidate changes."""
+        """Return the files that a candidate's author changed."""
+        return self._merge_cache.get_changed_paths(*self._get_published_change(candidate))
+
+    def list_revised_paths(self, old: str | None, new: str) -> set[str]:
+        """Return the files that differ between two heads, apart from the target's changes."""
+        diff, is_known = self._merge_cache.get_changed_paths, self._space.objects.is_object_readable
+        paths = set(diff(self._find_fork_point(new), new))
+        if old and is_known(old):
+            return (paths | diff(self._find_fork_point(old) or old, old)) & diff(old, new)
+        return paths
+
+    def _get_published_change(self, candidate: str) -> tuple[str, str]:
         queued = self._candidates[candidate]
-        return self._merge_cache.get_changed_paths(queued.base, queued.commit)
+        return queued.published_change or (queued.base, queued.commit)
 
     def count_merged_changes(self, *candidates: str) -> int | None:
         """Count the files that merging `candidates` into the target changes; None on a conflict."""
@@ -149,7 +176,12 @@ class PullCommits:
 
     def build_commits(self, offer: Offer) -> str:
         """Write the commits of `offer` on top of the target, and return the last one."""
-        tree = self._merge_cache.create_memory_tree(self._target.commit)
+        _, new_commits = self._merge_offer(offer, self._target.commit)
+        return write_commits(self._repository, self._target.commit, new_commits)[-1].commit
+
+    def _merge_offer(self, offer: Offer, onto: str) -> tuple[MemoryTree, list[NewCommit]]:
+        """Return the tree and the commits of `offer` on `onto`. Raise `busy` on a conflict."""
+        tree = self._merge_cache.create_memory_tree(onto)
         new_commits: list[NewCommit] = []
         if offer.reverted:
             self._revert_candidates(tree, offer.reverted)
@@ -166,31 +198,108 @@ class PullCommits:
                 )
             task = self._snapshot.queue.tasks[change.task]
             new_commits.append(build_candidate_commit(task, queued, changes))
-        disarmed = [replace(item, message=disarm_plain_text(item.message)) for item in new_commits]
-        return write_commits(self._repository, self._target.commit, disarmed)[-1].commit
+        return tree, [
+            replace(item, message=disarm_plain_text(item.message)) for item in new_commits
+        ]
 
     def _revert_candidates(self, tree: MemoryTree, candidates: Sequence[str]) -> None:
-        for queued in map(self._candidates.__getitem__, reversed(candidates)):
-            tree.revert(queued.base, queued.commit)
+        for candidate in reversed(candidates):
+            tree.revert(*self._get_published_change(candidate))
+
+    def _write_tree(self, tree: MemoryTree) -> WrittenCommit:
+        """Write `tree` as one commit, whose id is the same on every device."""
+        changes = tuple(tree.files.values())
+        new_commit = NewCommit(changes=changes, message="\n", at_s=0, name="waggle", email="")
+        return write_commits(self._repository, tree.commit, [new_commit])[0]
+
+    def _replay(self, onto: str, named: Iterable[str], reverted: Sequence[str]) -> WrittenCommit:
+        """Write `onto` without the candidates `reverted`, and with those that are `named`."""
+        tree = self._merge_cache.create_memory_tree(onto)
+        self._revert_candidates(tree, reverted)
+        for candidate in named:
+            tree.merge(*self._get_published_change(candidate))
+        return self._write_tree(tree)
+
+    # --- extending -------------------------------------------------------------------------------
+
+    def extend_branch(self, offer: Offer, head: BranchHead) -> str | MergeConflict:
+        """Write a commit on `head` that has `offer` in place of its candidates, and return it.
+
+        The commit keeps what others have changed, and merges the target if `offer` needs that.
+        """
+        fork, target = self._find_fork_point(head.commit), self._target.commit
+        bases = (self._candidates[change.candidate].base for change in offer.changes)
+        is_recent = not head.has_conflicts and all(
+            self._find_fork_point(base) == commits.find_merge_base(self._repository, base, fork)
+            for base in bases
+        )
+        try:
+            tree, new_commits = self._merge_offer(offer, fork if is_recent else target)
+        except WaggleError:  # it needs a later commit of the target, or fails there as well
+            tree, new_commits = self._merge_offer(offer, target)
+        start = self._find_shared_start(offer, head)
+        if start is None and head.shared:
+            named = (change.candidate for change in head.changes)
+            start = self._replay(fork, named, head.reverted).commit
+        if start and isinstance(result := tree.merge_strictly(start, head.commit), MergeConflict):
+            return result
+        parents = ["-p", head.commit, *(() if tree.commit == fork else ("-p", target))]
+        last = new_commits[-1]
+        identity = {
+            f"GIT_{role}_{field}": value
+            for role in ("AUTHOR", "COMMITTER")
+            for field, value in (("NAME", last.name), ("EMAIL", last.email))
+        }
+        message = _describe_extension(offer, head, last.message)
+        return commits.open_common_git(self._repository).run_text(
+            "commit-tree", self._write_tree(tree).tree, *parents, "-m", message, env=identity
+        )
+
+    def _find_fork_point(self, commit: str) -> str:
+        """Return the newest commit of the target in `commit`, or "" if they are unrelated."""
+        return commits.find_merge_base(self._repository, self._target.commit, commit) or ""
+
+    def _find_shared_start(self, offer: Offer, head: BranchHead) -> str | None:
+        """Return the latest state of the branch that `offer` was made from, if others shaped it."""
+        if len(offer.changes) != 1:
+            return None
+        queued = self._candidates[offer.changes[0].candidate]
+        if queued.published_change:
+            return queued.commit
+        pushed = {change.candidate for change in head.changes}
+        lineage = iter_lineage(queued.id, self._snapshot.queue.attempts)
+        unpushed = takewhile(lambda attempt: attempt.candidate not in pushed, lineage)
+        return next(filter(None, (attempt.shared_commit for attempt in unpushed)), None)
 
     # --- recognizing -----------------------------------------------------------------------------
 
-    def inspect_branch(
-        self, branch: str, commit: str, known: Sequence[BranchChange] = ()
-    ) -> BranchHead:
-        """Fetch and describe the tip of `branch`. `known` is its contents, if waggle made it."""
+    def require_commit(self, commit: str, branch: str) -> None:
+        """Fetch the tip of `branch`, or raise `unreachable`."""
         if not self.fetch_commit(commit, branch):
             raise WaggleError(
                 "unreachable",
                 f"could not fetch {sanitize_line(branch)}, so it was not touched",
                 "Check that `git fetch` works, then run `waggle forge sync` again.",
             )
-        head = (
-            BranchHead(commit=commit, changes=tuple(known))
-            if known
-            else self.inspect_commit(commit)
+
+    def compare_with_target(self, head: BranchHead) -> BranchHead:
+        """Return `head` with its conflicts, and with its whole change if others have shaped it."""
+        fork = self._find_fork_point(head.commit)
+        if not fork:
+            return replace(head, has_conflicts=True)
+        if not head.is_own and head.changes:
+            named = (change.candidate for change in head.changes)
+            expected = self._replay(fork, named, head.reverted).tree
+            if expected != commits.get_tree_id(self._repository, head.commit):
+                actual = self._merge_cache.create_memory_tree(fork)
+                actual.merge(fork, head.commit)
+                head = replace(head, shared=(fork, self._write_tree(actual).commit))
+        if fork == self._target.commit:
+            return head
+        result = self._merge_cache.create_memory_tree(self._target.commit).merge_strictly(
+            fork, head.commit
         )
-        return replace(head, has_conflicts=head.is_own and self._has_conflicts(commit))
+        return replace(head, has_conflicts=isinstance(result, MergeConflict))
 
     def inspect_commit(self, commit: str) -> BranchHead:
         """Find the candidates that `commit` adds to the target, and whether it adds more."""
@@ -198,12 +307,14 @@ class PullCommits:
             "log",
             "-z",
             "--reverse",
+            "--topo-order",
             "--no-show-signature",
             f"--max-count={_INSPECTED_COMMITS_MAX}",
             "--format=%H %P%n%B",
             f"{self._target.commit}..{commit}",
         )
-        found: dict[str, str] = {}
+        on_target = {*self._snapshot.branch.landed, *self._snapshot.branch.reverted}
+        added: list[str] = []
         reverted: list[str] = []
         is_own = True
         for record in filter(None, output.decode(errors="replace").split("\0")):
@@ -211,10 +322,13 @@ class PullCommits:
             named = [
                 item for item in parse_landed_candidates([message]) if item in self._candidates
             ]
-            found |= {self._candidates[item].task: item for item in named}
             reverts = _REVERTED_CANDIDATE.findall(message)
-            reverted += reverts
             is_own = is_own and self._is_own_commit(ids.split(), named, reverts)
+            restored = set(named) & set(reverted)
+            reverted = [item for item in reverted if item not in restored]
+            reverted += [item for item in reverts if item in on_target and item not in added]
+            added = [item for item in (*added, *named) if item not in {*reverts, *restored}]
+        found = {self._candidates[item].task: item for item in added}
         changes = tuple(BranchChange(task, candidate) for task, candidate in found.items())
         return BranchHead(commit=commit, changes=changes, reverted=tuple(reverted), is_own=is_own)
 
@@ -225,19 +339,17 @@ class PullCommits:
         commit, *parents = ids
         if len(parents) != 1 or not (named or reverted) or set(reverted) - set(self._candidates):
             return False
-        tree = self._merge_cache.create_memory_tree(parents[0])
-        self._revert_candidates(tree, reverted)
-        for queued in map(self._candidates.__getitem__, named):
-            tree.merge(queued.base, queued.commit)
-        replayed = NewCommit(
-            changes=tuple(tree.files.values()), message="\n", at_s=0, name="waggle", email=""
-        )
-        written = write_commits(self._repository, parents[0], [replayed])
-        return written[0].tree == commits.get_tree_id(self._repository, commit)
+        replayed = self._replay(parents[0], named, reverted)
+        return replayed.tree == commits.get_tree_id(self._repository, commit)
 
-    def _has_conflicts(self, commit: str) -> bool:
-        base = commits.find_merge_base(self._repository, self._target.commit, commit)
-        if base is None or base == self._target.commit:
-            return base is None
-        tree = self._merge_cache.create_memory_tree(self._target.commit)
-        return isinstance(tree.merge_strictly(base, commit), MergeConflict)
+
+def _describe_extension(offer: Offer, head: BranchHead, message: str) -> str:
+    """Return the message for turning `head` into `offer`, whose last commit has `message`."""
+    old = [*(change.candidate for change in head.changes), *offer.reverted]
+    new = [*(change.candidate for change in offer.changes), *head.reverted]
+    added = [item for item in new if item not in old]
+    if added != [offer.changes[-1].candidate]:
+        message = "Update the branch"
+    trailers = [f"{CANDIDATE_TRAILER}: {item}" for item in added]
+    trailers += [f"{REVERT_TRAILER}: {item}" for item in old if item not in new]
+    return append_trailers(message, trailers)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from msgspec import Struct
 
@@ -55,18 +55,28 @@ class BranchHead(Struct, frozen=True, kw_only=True):
     """Whether it consists of candidates only, so that overwriting it loses nobody's work."""
     has_conflicts: bool = False
     """Whether git cannot merge it into the target."""
+    shared: tuple[str, str] | None = None
+    """If others have changed its contents: where it leaves the target, and one commit on that."""
 
 
 class ObservedPull(Struct, frozen=True, kw_only=True):
-    """A pull request with its contents. Checks and reviews are read only while it is open."""
+    """A pull request with its contents. Checks are read only while it is open."""
 
     pull: PullRequest
     head: BranchHead
     checks: tuple[CiCheck, ...] = ()
     reviews: tuple[Review, ...] = ()
-    """The reviews of people with write access, oldest first, with cleaned text."""
+    """The reviews and comments that count, oldest first, with cleaned text."""
+    is_reviewed: bool = False
+    """Whether anyone at all has reviewed it, or a maintainer has commented."""
+    markers: Collection[str] = ()
+    """Those of waggle's own comments."""
+    reason: str = ""
+    """If it is closed: what maintainers wrote that no agent has seen."""
+    has_old_evidence: bool = False
+    """Whether its text describes evidence that has changed since."""
     ci_log: str = ""
-    """The cleaned end of the failing checks' logs, if that failure is new."""
+    """The cleaned failure in the failing checks' logs, if an agent may be sent it."""
     can_set_status: bool = True
     paths_by_task: Mapping[str, frozenset[str]] = {}
     """The files that each task changes, if there are several tasks."""
@@ -83,6 +93,18 @@ class Notice(Struct, frozen=True):
     text: str
 
 
+class FailedRevision(Struct, frozen=True, kw_only=True):
+    """Why no agent tries again to answer a piece of feedback."""
+
+    candidate: str
+    """The candidate that was to be revised."""
+    at: int
+    """When the last attempt started."""
+    reason: str
+    details: str = ""
+    """The agent's last words, or the output of a hook that refused its work, as Markdown."""
+
+
 class Lane(Struct, frozen=True, kw_only=True):
     """One of waggle's branches: what the queue offers for it, and what the log and the forge say.
 
@@ -97,6 +119,12 @@ class Lane(Struct, frozen=True, kw_only=True):
     """None while there is nothing to push, in which case an open pull request stays as it is."""
     withdrawal: str = ""
     """Why no pull request is wanted any more, such as `the task was dropped`."""
+    is_released: bool = False
+    """Whether that is because a person took the label off the open issue, to take the work over."""
+    rejections: int = 0
+    """How many pull requests people have closed since the task's text last changed."""
+    overlap: tuple[str, ...] = ()
+    """The files in which the offer conflicts with what others have pushed to the branch."""
     notice: Notice | None = None
     """Why nothing is offered, if a person has to know."""
     is_notice_posted: bool = False
@@ -121,6 +149,13 @@ class Lane(Struct, frozen=True, kw_only=True):
         """The pull request that is open on the forge."""
         return next((item for item in self.pulls if item.pull.state == "open"), None)
 
+    def needs_push(self, offer: Offer) -> bool:
+        """Return whether the branch lacks `offer`, or cannot be merged as it is."""
+        head = self.remote_head
+        if head is None or head.has_conflicts:
+            return True
+        return {*head.changes, *head.reverted} != {*offer.changes, *offer.reverted}
+
     def list_records(self, number: int) -> list[ForgePull]:
         """Return the records of the tasks that pull request `number` contains or ended with."""
         records = [record for record in self.records if record.number == number]
@@ -135,10 +170,10 @@ class PullsState(Struct, frozen=True, kw_only=True):
     lanes: tuple[Lane, ...]
     """In the order in which they get a pull request."""
     feedback: tuple[ForgeFeedback, ...] = ()
-    failed_revisions: Mapping[str, str] = {}
-    """The candidates that their agent could not revise, with the reasons."""
-    hook_quotes: Mapping[str, str] = {}
-    """For those candidates, the output of the hook that refused the last revision, as Markdown."""
+    pending_keys: Collection[str] = ()
+    """The keys of the feedback that an agent has yet to answer."""
+    failed_revisions: Mapping[str, FailedRevision] = {}
+    """By the key of the feedback."""
     issue_by_task: Mapping[str, int] = {}
     unobserved_count: int = 0
     """The open pull requests of lanes that could not be read. They count against the limit."""

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from waggle.forge.pull_model import Notice
 from waggle.utils.markdown import escape_markdown
 from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL
 
 
 def describe_ci_change(candidate: str, paths: Collection[str]) -> Notice:
@@ -67,25 +68,55 @@ def describe_refused_push(branch: str, candidate: str, hook_quote: str) -> Notic
     )
 
 
-def describe_takeover(number: int) -> Notice:
-    """Say that waggle no longer changes a pull request."""
+def describe_takeover(number: int, cause: str) -> Notice:
+    """Say that waggle no longer changes a pull request, because of `cause`."""
     return Notice(
-        f"taken-over-{number}",
+        f"taken-over-{number}-{cause}",
         "a person has taken it over",
-        "Someone has changed this pull request's commits or its base branch, so waggle has stopped "
-        "updating it and sends no more feedback to the agent. You can still merge or close it.",
+        f"waggle leaves this pull request to you, because {escape_markdown(cause)}. It pushes "
+        "nothing and passes no comments to the agent until that is undone.",
     )
 
 
-def describe_needs_human(number: int, reason: str, hook_quote: str = "") -> Notice:
-    """Say why the agent gets no more feedback on a pull request."""
-    details = f"{hook_quote}\n\n" if hook_quote else ""
+def describe_needs_human(key: str, head: str, reason: str, details: str = "") -> Notice:
+    """Say what waggle leaves to a person at commit `head`. `details` is already Markdown."""
+    advice = (
+        "You can push a fix, run a flaky check again, merge it as it is, or close it. To have the "
+        f"agent try again, remove the label `{NEEDS_HUMAN_LABEL}`."
+    )
+    opening = f"This pull request needs a person at {head[:10]}: {escape_markdown(reason)}."
+    text = "\n\n".join(filter(None, (opening, details, advice)))
+    return Notice(f"needs-human-{key}", "it needs a person", text)
+
+
+def describe_unsent_comments(number: int) -> Notice:
+    """Say how to make the agent act on comments."""
     return Notice(
-        f"needs-human-{number}",
-        "it needs a person",
-        f"waggle has stopped revising this pull request: {escape_markdown(reason)}.\n\n"
-        f"{details}You can push to its branch, merge it as it is, or close it.",
+        f"unsent-{number}",
+        "`/waggle` starts a revision",
+        "Comments alone start no revision. To pass them to the agent, request changes in a review, "
+        "or write `/waggle` followed by what you want changed.",
     )
+
+
+def describe_delay(key: str) -> Notice:
+    """Say that a request waits, because the pull request's change is itself being replaced."""
+    return Notice(
+        f"delayed-{key}",
+        "the request has to wait",
+        "waggle has noted this request, but the change is not ready to be revised: it is out of "
+        "date, conflicts with other work, or waits for something on the issue. The agent gets the "
+        "request once that is resolved. `waggle status` has the details.",
+    )
+
+
+def describe_revision(head: str, candidate: str, summary: str, paths: Collection[str]) -> Notice:
+    """Say what a revision changed. `summary` is already Markdown."""
+    files = escape_markdown(format_truncated_list(sorted(paths), 10))
+    opening = f"Revised in {head[:10]}, which changes {files}."
+    if not paths:
+        opening = f"The agent looked at this again, and {head[:10]} changes no file."
+    return Notice(f"revised-{candidate}", "it is revised", f"{opening}\n\n{summary}".strip())
 
 
 def describe_withdrawal(number: int, reason: str) -> Notice:
@@ -98,19 +129,24 @@ def describe_withdrawal(number: int, reason: str) -> Notice:
     )
 
 
-def describe_rejection(number: int, candidate: str, *, is_last: bool) -> Notice:
+def describe_rejection(number: int, *, is_explained: bool, is_last: bool) -> Notice:
     """Say what follows after a person has closed a pull request."""
+    successor = (
+        "The agent gets the comments above for a new attempt, which follows"
+        if is_explained
+        else "The runner-up or a new attempt follows"
+    )
     follows = (
-        "That was the last offer for this issue, so waggle opens no further pull request."
+        "That was the last offer for this issue. To start again, edit the issue, or write "
+        "`/waggle` there with what you want."
         if is_last
-        else "The runner-up or a new attempt follows in another pull request. To prevent that, "
-        "close the issue or remove its label."
+        else f"{successor} in another pull request. To prevent that, close the issue or remove its "
+        "label."
     )
     return Notice(
         f"rejected-{number}",
         "its candidate is rejected",
-        f"This pull request was closed without merging, so candidate {shorten_id(candidate)} is "
-        f"rejected. {follows}",
+        f"This pull request was closed without merging, so its change is rejected. {follows}",
     )
 
 

@@ -24,6 +24,8 @@ OUTDATED_STATUS = CommitStatus(
 
 def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:
     """Return `lane` with what the queue offers for the task of `link`."""
+    task = snapshot.queue.tasks.get(link.task)
+    lane = replace(lane, rejections=task.closed_pulls if task else 0)
     withdrawal = _explain_withdrawal(snapshot, link.task)
     if withdrawal or link.hold:
         return replace(lane, withdrawal=withdrawal)

@@ -1,7 +1,8 @@
 """Decide what to do about each branch and its pull requests. All of this is pure.
 
-Comments and labels come before the log entry that records their cause. A round that is killed in
-between plans them again, and they are idempotent; once the entry exists, they are never planned.
+A comment about an event comes before the log entry that records the event. A round that is killed
+in between plans it again, and it is posted once. A comment about a lasting state comes last, and is
+planned for as long as the pull request lacks it.
 """
 
 from __future__ import annotations
@@ -11,7 +12,15 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from waggle.forge import feedback, pull_notices
-from waggle.forge.actions import Action, AddLabel, AppendEntries, Plan, PostComment, RoundFailure
+from waggle.forge.actions import (
+    Action,
+    AddLabel,
+    AppendEntries,
+    Plan,
+    PostComment,
+    RemoveLabel,
+    RoundFailure,
+)
 from waggle.forge.model import CommitStatus, PullRequest
 from waggle.forge.pull_actions import (
     CloseIssue,
@@ -19,6 +28,7 @@ from waggle.forge.pull_actions import (
     CommentOnIssue,
     OpenPullRequest,
     PushBranch,
+    ReportRevision,
     SetStatus,
     UpdateDescription,
 )
@@ -33,8 +43,9 @@ from waggle.forge.pull_model import (
     PullsState,
 )
 from waggle.forge.pull_offers import OUTDATED_STATUS
+from waggle.forge.round import format_marker
 from waggle.state.forge import CI_LABELS, format_review_label
-from waggle.state.forge_entries import ForgePull
+from waggle.state.forge_entries import ForgeFeedback, ForgePull
 from waggle.utils.text import format_count
 from waggle.workqueue.scheduling.scheduler import CLOSED_PULLS_MAX
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
@@ -91,7 +102,7 @@ def find_unopened_offer(lane: Lane) -> Offer | None:
     if any(item.state == "merged" and item.candidate in offered for item in lane.records):
         return None  # this device has not fetched the merge yet
     if lane.issue is not None:
-        return offer if _count_rejections(lane.records) < CLOSED_PULLS_MAX else None
+        return offer if lane.rejections < CLOSED_PULLS_MAX else None
     last = lane.list_records(lane.records[-1].number) if lane.records else []
     declined = {item.candidate for item in last if item.needs_human == _CLOSED_BATCH}
     return None if declined == offered else offer
@@ -104,15 +115,12 @@ def find_notice(lane: Lane) -> Notice | None:
     return lane.notice
 
 
-def _count_rejections(records: Sequence[ForgePull]) -> int:
-    return len({item.number for item in records if item.state == "closed" and not item.withdrawn})
-
-
 def _is_blocked_by_foreign_branch(lane: Lane) -> bool:
-    head = lane.remote_head
-    if head is None or head.is_own or find_unopened_offer(lane) is None:
+    """Return whether the branch has commits of others that no earlier pull request contained."""
+    head, offer = lane.remote_head, find_unopened_offer(lane)
+    if head is None or head.is_own or offer is None or not lane.needs_push(offer):
         return False
-    return not any(item.state == "merged" and item.head == head.commit for item in lane.records)
+    return not any(item.head == head.commit for item in lane.records)
 
 
 def _report_foreign_branch(lane: Lane) -> RoundFailure:
@@ -127,23 +135,19 @@ def _report_foreign_branch(lane: Lane) -> RoundFailure:
 
 
 def _plan_opening(lane: Lane, offer: Offer) -> Iterator[Action]:
-    if _needs_push(lane, offer):
-        yield _plan_push(lane, offer, lane.name, None)
+    if lane.needs_push(offer):
+        head = lane.remote_head
+        merged = {item.head for item in lane.records if item.state == "merged"}
+        # Their commits stay in the history, but closing the pull request declined their contents.
+        is_kept = head is not None and not head.is_own and head.commit not in merged
+        yield PushBranch(
+            subject=lane.name,
+            branch=lane.branch,
+            offer=offer,
+            head=head and replace(head, shared=None),
+            extends=is_kept,
+        )
     yield OpenPullRequest(subject=lane.name, branch=lane.branch, offer=offer)
-
-
-def _needs_push(lane: Lane, offer: Offer) -> bool:
-    head = lane.remote_head
-    if head is None or not head.is_own or head.has_conflicts:
-        return True
-    return (head.changes, head.reverted) != (offer.changes, offer.reverted)
-
-
-def _plan_push(lane: Lane, offer: Offer, subject: str, number: int | None) -> PushBranch:
-    expected = lane.remote_head.commit if lane.remote_head else ""
-    return PushBranch(
-        subject=subject, branch=lane.branch, offer=offer, expected=expected, number=number
-    )
 
 
 # --- merged and closed ---------------------------------------------------------------------------
@@ -154,18 +158,24 @@ def _plan_ending(lane: Lane, observed: ObservedPull, state: PullsState) -> Itera
     pull = observed.pull
     if pull.state == "open":
         return
-    is_elsewhere = pull.base != state.target
-    is_merged = pull.state == "merged" and not is_elsewhere
-    known = {item.state for item in lane.list_records(pull.number)}
-    if "merged" in known or (known == {"closed"} and not is_merged):
+    is_merged, before = pull.state == "merged", lane.list_records(pull.number)
+    known = {item.state for item in before}
+    if "merged" in known:
         return
+    if known == {"closed"} and not is_merged:
+        explained = [replace(item, reason=observed.reason) for item in before if not item.withdrawn]
+        if explained and observed.reason:  # it may be written after closing
+            yield from _plan_recording(lane, pull, explained, "record why it was closed")
+        return
+    is_elsewhere = pull.base != state.target
     if not (records := _build_records(lane, observed)):
         return
     if is_merged:
         issues = state.issue_by_task
         for number in [issues[item.task] for item in records if item.task in issues]:
             yield CloseIssue(subject=_format_subject(pull), number=number)
-        commit = pull.merge_commit or None
+        # Without a commit, the candidate counts as landed whatever the target contains.
+        commit = None if is_elsewhere else pull.merge_commit or None
         records = [
             replace(item, state="merged", merge_commit=commit, needs_human="", withdrawn=False)
             for item in records
@@ -181,11 +191,14 @@ def _plan_ending(lane: Lane, observed: ObservedPull, state: PullsState) -> Itera
             for item in records
         ]
     else:
-        is_last = _count_rejections(lane.records) + 1 >= CLOSED_PULLS_MAX
-        notice = pull_notices.describe_rejection(pull.number, records[0].candidate, is_last=is_last)
+        is_last = lane.rejections + 1 >= CLOSED_PULLS_MAX
+        notice = pull_notices.describe_rejection(
+            pull.number, is_explained=bool(observed.reason), is_last=is_last
+        )
         yield _plan_comment(pull, notice)
         records = [
-            replace(item, state="closed", withdrawn=False, needs_human="") for item in records
+            replace(item, state="closed", withdrawn=False, needs_human="", reason=observed.reason)
+            for item in records
         ]
     yield from _plan_recording(lane, pull, records, f"record that it was {records[0].state}")
 
@@ -198,24 +211,38 @@ def _plan_open_pull(
 ) -> Iterator[Action]:
     pull, before = observed.pull, lane.list_records(observed.pull.number)
     subject = _format_subject(pull)
-    records = _build_open_records(lane, observed, state.target)
+    takeover = _explain_takeover(lane, observed, state.target)
+    records = _build_open_records(lane, observed, settings, is_taken_over=bool(takeover))
     if not records:
         return
     if any(item.state == "closed" for item in before):
         # That takes back a rejection, and so changes what the queue offers.
         yield from _plan_recording(lane, pull, records, "record that it was reopened")
-        return
-    if records[0].taken_over:
-        if not any(item.taken_over for item in before):
-            yield _plan_comment(pull, pull_notices.describe_takeover(pull.number))
+    elif takeover:
         yield from _plan_recording(lane, pull, records, _describe_recording(records[0]))
-        return
-    if lane.withdrawal and not records[0].withdrawn:
+        yield from _plan_notices(observed, [pull_notices.describe_takeover(pull.number, takeover)])
+    elif lane.withdrawal and not records[0].withdrawn:
         yield from _plan_recording(lane, pull, records, _describe_recording(records[0]))
         yield _plan_comment(pull, pull_notices.describe_withdrawal(pull.number, lane.withdrawal))
         yield ClosePullRequest(subject=subject, number=pull.number, reason=lane.withdrawal)
-        return
-    yield from _plan_updates(lane, observed, records, state, settings)
+    elif records[0].labeled and records[0].needs_human and NEEDS_HUMAN_LABEL not in pull.labels:
+        records = [
+            replace(item, needs_human="", labeled=False, resets=item.resets + 1) for item in records
+        ]
+        yield from _plan_recording(
+            lane, pull, records, "start again, because its label was removed"
+        )
+    else:
+        yield from _plan_updates(lane, observed, records, state, settings)
+
+
+def _explain_takeover(lane: Lane, observed: ObservedPull, target: str) -> str:
+    """Return why waggle leaves an open pull request to people, or "" if it does not."""
+    if observed.pull.base != target:
+        return f"its base is no longer {target}"
+    if lane.is_released:
+        return "the label was removed from its issue"
+    return lane.withdrawal if observed.head.shared else ""
 
 
 def _plan_updates(
@@ -225,40 +252,92 @@ def _plan_updates(
     state: PullsState,
     settings: ForgeSettings,
 ) -> Iterator[Action]:
-    """Plan the feedback, the push, the text and the status of a pull request that waggle owns."""
-    pull, subject = observed.pull, _format_subject(observed.pull)
+    """Plan the feedback, the push, the text and the status of a pull request that waggle serves."""
+    pull, head, subject = observed.pull, observed.head, _format_subject(observed.pull)
     offer = _choose_offer(lane, observed)
-    is_replaced = offer is not None and _needs_push(lane, offer)
-    is_current = not is_replaced and pull.head == observed.head.commit
-    responses: list[Action] = []
-    if is_current and offer is not None and not records[0].needs_human:
-        plan = feedback.plan_feedback(observed, state.feedback, state.failed_revisions, settings)
-        if plan.needs_human:
-            yield AddLabel(subject=subject, item=pull, label=NEEDS_HUMAN_LABEL)
-            quotes = (state.hook_quotes.get(item.candidate) for item in observed.head.changes)
-            quote = next(filter(None, quotes), "")
-            notice = pull_notices.describe_needs_human(pull.number, plan.needs_human, quote)
-            yield _plan_comment(pull, notice)
-            records = [replace(item, needs_human=plan.needs_human) for item in records]
-        if plan.entries:
-            sources = {"ci": "the failing CI", "review": "the requested changes"}
-            what = " and ".join(dict.fromkeys(sources[entry.source] for entry in plan.entries))
-            summary = f"send {what} to the agent"
-            responses.append(AppendEntries(subject=subject, summary=summary, bodies=plan.entries))
+    is_pushed = offer is not None and lane.needs_push(offer) and not lane.overlap
+    is_current = not is_pushed and pull.head == head.commit
+    before = {item.task: item for item in lane.list_records(pull.number)}
+    replaced = [
+        (old, new)
+        for new in records
+        if (old := before.get(new.task, new)).candidate != new.candidate
+    ]
+    plan = feedback.FeedbackPlan()
+    needs_human = "" if replaced else records[0].needs_human
+    if is_current:
+        plan = feedback.plan_feedback(lane, observed, records[0].resets, state, settings)
+        needs_human = next(iter(plan.stops.values()), "")
+    for old, new in replaced:
+        reviewers = {review.author for review in feedback.list_open_requests(observed.reviews)}
+        yield ReportRevision(
+            subject=subject, pull=pull, old=old, new=new, reviewers=tuple(sorted(reviewers))
+        )
+    if needs_human and not records[0].needs_human:
+        yield AddLabel(subject=subject, item=pull, label=NEEDS_HUMAN_LABEL)
+    records = [_update_stop(item, needs_human, pull, is_revised=bool(replaced)) for item in records]
     # The record comes before the push, so that a push that keeps failing does not hide the state.
     yield from _plan_recording(lane, pull, records, _describe_recording(records[0]))
-    yield from responses
-    if offer is not None and is_replaced:
-        yield _plan_push(lane, offer, subject, pull.number)
-    elif offer is None and lane.status == OUTDATED_STATUS:
-        head = observed.head
-        offer = OutdatedOffer(changes=head.changes, reverted=head.reverted, is_draft=pull.is_draft)
-    if offer is not None and is_text_outdated(pull.body, offer):
-        yield UpdateDescription(
-            subject=subject, number=pull.number, offer=offer, replaces_title=lane.issue is None
+    if plan.entries:
+        summary = f"send {_describe_feedback(plan.entries)} to the agent"
+        yield AppendEntries(subject=subject, summary=summary, bodies=tuple(plan.entries))
+    if offer is not None and is_pushed:
+        yield PushBranch(
+            subject=subject,
+            branch=lane.branch,
+            offer=offer,
+            head=lane.remote_head,
+            extends=observed.is_reviewed or not head.is_own,
+            number=pull.number,
         )
-    if is_current and (status := _find_status_change(lane, observed)):
+    yield from _plan_text(lane, observed, None if lane.overlap else offer)
+    # The queue's results are about other contents until it has the record of these.
+    is_known = all(before.get(item.task, item).commit == item.commit for item in records)
+    if is_current and is_known and (status := _find_status_change(lane, observed)):
         yield SetStatus(subject=subject, pull=pull, status=status)
+    yield from _plan_notices(observed, [*plan.stops, *plan.notices])
+    if records[0].labeled and not needs_human:
+        yield RemoveLabel(subject=subject, item=pull, label=NEEDS_HUMAN_LABEL)
+
+
+def _update_stop(
+    record: ForgePull, needs_human: str, pull: PullRequest, *, is_revised: bool
+) -> ForgePull:
+    """Return `record` with what is left to a person now.
+
+    waggle's own revision resets no rounds, or CI and a reviewing bot could keep it going for ever.
+    """
+    has_ended = record.needs_human and not needs_human and not is_revised
+    is_waggles_label = bool(needs_human or record.needs_human or record.labeled)
+    return replace(
+        record,
+        needs_human=needs_human,
+        labeled=is_waggles_label and NEEDS_HUMAN_LABEL in pull.labels,
+        resets=record.resets + 1 if has_ended else record.resets,
+    )
+
+
+def _describe_feedback(entries: Sequence[ForgeFeedback]) -> str:
+    sources = {"ci": "the failing CI", "review": "the requested changes"}
+    names = (
+        "the conflict with others' commits" if item.redo_on else sources[item.source]
+        for item in entries
+    )
+    return " and ".join(dict.fromkeys(names))
+
+
+def _plan_text(lane: Lane, observed: ObservedPull, offer: Offer | None) -> Iterator[Action]:
+    pull, head = observed.pull, observed.head
+    if offer is None and lane.status == OUTDATED_STATUS:
+        offer = OutdatedOffer(changes=head.changes, reverted=head.reverted, is_draft=pull.is_draft)
+    if offer is not None and (observed.has_old_evidence or is_text_outdated(pull.body, offer)):
+        yield UpdateDescription(subject=_format_subject(pull), number=pull.number, offer=offer)
+
+
+def _plan_notices(observed: ObservedPull, notices: Sequence[Notice]) -> Iterator[Action]:
+    for notice in notices:
+        if format_marker(notice.key) not in observed.markers:
+            yield _plan_comment(observed.pull, notice)
 
 
 def _choose_offer(lane: Lane, observed: ObservedPull) -> Offer | None:
@@ -302,27 +381,39 @@ def _build_records(lane: Lane, observed: ObservedPull) -> list[ForgePull]:
                 candidate=candidate,
                 url=pull.url,
                 head=head,
+                base=None,
+                commit=None,
                 repository_id=lane.repository_id,
             )
         )
     return records
 
 
-def _build_open_records(lane: Lane, observed: ObservedPull, target: str) -> list[ForgePull]:
-    pull, before = observed.pull, lane.list_records(observed.pull.number)
-    needs_human = next((item.needs_human for item in before if item.state == "open"), "")
+def _build_open_records(
+    lane: Lane, observed: ObservedPull, settings: ForgeSettings, *, is_taken_over: bool
+) -> list[ForgePull]:
+    pull, head, before = observed.pull, observed.head, lane.list_records(observed.pull.number)
     # A person who reopens what waggle has closed wants it open.
     is_kept_open = bool(lane.withdrawal) and any(item.withdrawn for item in before)
+    # In a batch, nobody knows to which candidate the others' changes belong.
+    base, commit = head.shared if head.shared and lane.issue is not None else (None, None)
+    last = next((item for item in before if item.state == "open"), None)
     return [
         replace(
             item,
             state="open",
             draft=pull.is_draft,
-            ci=feedback.summarize_ci(observed.checks),
+            ci=feedback.summarize_ci(observed.checks, settings),
             review=feedback.summarize_reviews(observed.reviews),
             review_answered=observed.is_review_answered,
-            taken_over=not observed.head.is_own or pull.base != target,
-            needs_human=needs_human,
+            taken_over=is_taken_over or not head.is_own,
+            shared=not (is_taken_over or head.is_own),
+            base=base,
+            commit=commit,
+            needs_human=last.needs_human if last else "",
+            labeled=last is not None and last.labeled,
+            resets=(last or item).resets,
+            reason="",
             withdrawn=is_kept_open,
         )
         for item in _build_records(lane, observed)

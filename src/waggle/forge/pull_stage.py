@@ -14,7 +14,8 @@ from waggle.forge import feedback, feedback_text, pull_offers, pull_planner
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_last_rejection
-from waggle.forge.model import CiCheck, PullRequest, Review
+from waggle.forge.issue_facts import has_label
+from waggle.forge.model import CiCheck, PullRequest
 from waggle.forge.pull_actions import (
     CommentOnIssue,
     OpenPullRequest,
@@ -22,13 +23,15 @@ from waggle.forge.pull_actions import (
     read_issue_numbers,
 )
 from waggle.forge.pull_commits import PullCommits
-from waggle.forge.pull_description import list_described_candidates
+from waggle.forge.pull_conversation import read_conversation
+from waggle.forge.pull_description import has_old_evidence, list_described_candidates
 from waggle.forge.pull_model import (
     BATCH_BRANCH,
     BRANCH_PREFIX,
     STATUS_NAME,
     BranchChange,
     BranchHead,
+    FailedRevision,
     Lane,
     ObservedPull,
     PullsState,
@@ -36,10 +39,16 @@ from waggle.forge.pull_model import (
 )
 from waggle.forge.repository_stage import split_pull_records
 from waggle.forge.round import Round
+from waggle.forge.untrusted_text import format_quote
+from waggle.merge.tree_merge import MergeConflict
 from waggle.state.forge import list_feedback
-from waggle.state.forge_entries import PATH_CHARS_MAX, ForgePull
+from waggle.state.forge_entries import COMMENT_CHARS_MAX, ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.workqueue.integration.forge_state import (
+    explain_failed_revision,
+    group_attempts_by_feedback,
+)
 
 FAILING_LOGS_MAX = 3
 """The logs of at most this many failing checks are read."""
@@ -148,10 +157,9 @@ class _Observer:
         """Return `lane` with its branch, its pull requests and its offer."""
         pulls = self._find_known_pulls(lane)
         if commit := self._remote_commits.get(lane.branch):
-            known = self._list_recorded_changes(lane, commit)
-            lane = replace(lane, remote_head=self._git.inspect_branch(lane.branch, commit, known))
+            lane = replace(lane, remote_head=self._inspect_branch(lane, commit))
         lane = replace(lane, pulls=tuple(self._observe_pulls(lane, pulls)))
-        lane = self._add_ci_log(self._add_offer(self._explain_landings(lane)))
+        lane = self._add_ci_log(self._add_obstacles(self._add_offer(self._explain_landings(lane))))
         notice = pull_planner.find_notice(lane)
         if notice is not None and lane.issue is not None:
             issue = self._driver.get_issue(lane.issue)
@@ -168,11 +176,10 @@ class _Observer:
         number_by_candidate = {
             change.candidate: lane.open_pull.pull.number
             for lane in lanes
-            if lane.open_pull is not None and lane.open_pull.head.is_own
+            if lane.open_pull is not None
             for change in lane.open_pull.head.changes
         }
-        queue = self._snapshot.queue
-        failed = {name: item for name, item in queue.revisions.items() if item.state == "failed"}
+        pending = self._snapshot.queue.revisions.values()
         observed = {lane.branch for lane in lanes}
         return PullsState(
             target=self._snapshot.target.name,
@@ -182,15 +189,49 @@ class _Observer:
                 for pull in self._listed
             ),
             feedback=self._feedback,
-            failed_revisions={candidate: item.reason for candidate, item in failed.items()},
-            hook_quotes={
-                candidate: quote_last_rejection(self._round, queue, item.feedback[0].task)
-                for candidate, item in failed.items()
-            },
+            pending_keys={entry.feedback_key for entries in pending for entry in entries},
+            failed_revisions=self._failed_revisions,
             issue_by_task=self._issue_by_task,
         )
 
     # --- the queue -------------------------------------------------------------------------------
+
+    @cached_property
+    def _failed_revisions(self) -> dict[str, FailedRevision]:
+        """Why no agent answers a piece of feedback on an open pull request, by its key."""
+        queue, failed = self._snapshot.queue, {}
+        listed = {pull.number for pull in self._listed}
+        responses = group_attempts_by_feedback(queue.attempts)
+        for entry in self._feedback:
+            tried = responses.get((entry.task, entry.feedback_key), [])
+            if entry.pull in listed and (reason := explain_failed_revision(tried)):
+                last = max(tried, key=lambda attempt: attempt.at)
+                words = last.note.partition("; last message: ")[2]
+                failed[entry.feedback_key] = FailedRevision(
+                    candidate=last.revises or "",
+                    at=last.at,
+                    reason=sanitize_line(reason, 300),
+                    details=f"The agent says:\n\n{format_quote(words, COMMENT_CHARS_MAX)}"
+                    if last.changed_nothing and words
+                    else quote_last_rejection(self._round, queue, entry.task),
+                )
+        return failed
+
+    def _add_obstacles(self, lane: Lane) -> Lane:
+        """Find out whether a person has taken the work over, or has pushed something in the way."""
+        head, offer = lane.remote_head, lane.offer
+        if lane.open_pull is None:
+            return lane
+        if lane.withdrawal and lane.issue is not None:
+            issue = self._driver.get_issue(lane.issue)
+            is_open = issue is not None and issue.is_open
+            return replace(
+                lane, is_released=is_open and not has_label(issue, self._round.settings.label)
+            )
+        if head is None or head.is_own or offer is None or not lane.needs_push(offer):
+            return lane
+        result = self._git.extend_branch(offer, head)
+        return replace(lane, overlap=result.paths) if isinstance(result, MergeConflict) else lane
 
     def _add_offer(self, lane: Lane) -> Lane:
         mode, snapshot = self._round.settings.mode, self._snapshot
@@ -210,6 +251,10 @@ class _Observer:
         status = pull_offers.build_status(
             own, others, self._snapshot, self._git, has_tests=self._has_tests
         )
+        queued = self._snapshot.queue.candidates.get(own[0])
+        tested = (queued.base, queued.commit) if queued and queued.published_change else None
+        if status and status.state == "success" and tested != lane.open_pull.head.shared:
+            status = replace(status, description="tested without the changes that others pushed")
         return replace(lane, status=status)
 
     # --- finding pull requests -------------------------------------------------------------------
@@ -288,17 +333,29 @@ class _Observer:
             if not is_recorded and not self._list_described_changes(lane, pull):
                 continue
             if pull.state != "open":
-                yield ObservedPull(pull=pull, head=self._find_final_head(lane, pull))
+                yield self._observe_ended_pull(lane, pull)
             else:
                 yield self._observe_open_pull(lane, pull)
 
-    def _list_recorded_changes(self, lane: Lane, commit: str) -> list[BranchChange]:
-        """Return the contents of `commit` if the log says that it is waggle's own."""
-        records = [item for item in lane.records if item.state == "open" and item.head == commit]
-        # The log does not keep the order of a batch's candidates.
-        if lane.issue is None or len(records) != 1 or records[0].taken_over:
-            return []
-        return [BranchChange(records[0].task, records[0].candidate)]
+    def _inspect_branch(self, lane: Lane, commit: str) -> BranchHead:
+        """Fetch and describe the tip of the lane's branch."""
+        self._git.require_commit(commit, lane.branch)
+        records = [item for item in lane.records if item.state == "open"]
+        recorded = tuple(BranchChange(item.task, item.candidate) for item in records)
+        head = BranchHead(commit=commit, changes=recorded)
+        # The log says whether a commit is waggle's own, but not the order of a batch's candidates.
+        states = [(item.head, item.taken_over) for item in records]
+        if lane.issue is None or states != [(commit, False)]:
+            head = self._git.inspect_commit(commit)
+            # A person may have merged another issue's branch, or squashed the trailers away.
+            own = tuple(
+                change
+                for change in head.changes
+                if lane.issue in {None, self._issue_by_task.get(change.task)}
+            )
+            is_own = head.is_own and own == head.changes
+            head = replace(head, changes=own if is_own else own or recorded, is_own=is_own)
+        return self._git.compare_with_target(head)
 
     def _list_described_changes(self, lane: Lane, pull: PullRequest) -> tuple[BranchChange, ...]:
         """Return the lane's candidates that the text names, if a device may have written it."""
@@ -326,6 +383,14 @@ class _Observer:
             return head if {item.candidate for item in head.changes} <= landed else recorded
         return head
 
+    def _observe_ended_pull(self, lane: Lane, pull: PullRequest) -> ObservedPull:
+        observed = ObservedPull(pull=pull, head=self._find_final_head(lane, pull))
+        if pull.state == "merged" or lane.issue is None or not pull.title:  # a deleted one has none
+            return observed
+        observed = read_conversation(self._round, observed)
+        text = feedback.join_unsent_comments(observed, self._feedback, self._round.settings)
+        return replace(observed, reason=feedback_text.clean_comment(text, self._scan))
+
     def _observe_open_pull(self, lane: Lane, pull: PullRequest) -> ObservedPull:
         records = lane.list_records(pull.number)
         # Without its branch, the pull request is about to be closed, or the branch is restored.
@@ -339,13 +404,10 @@ class _Observer:
             pull=pull,
             head=head,
             checks=tuple(map(self._clean_check, checks)),
-            reviews=tuple(
-                self._clean_review(review)
-                for review in self._driver.list_reviews(pull)
-                if review.is_official
-            ),
             can_set_status=bool(pull.head == head.commit and self._driver.can_set_status(pull)),
+            has_old_evidence=has_old_evidence(self._round.space, self._snapshot, pull.body),
         )
+        observed = read_conversation(self._round, observed)
         if len(head.changes) > 1:
             paths = {
                 item.task: self._git.list_changed_paths(item.candidate) for item in head.changes
@@ -358,20 +420,24 @@ class _Observer:
     def _add_ci_log(self, lane: Lane) -> Lane:
         """Read the log of a CI failure, but only if an agent could be sent it now."""
         observed = lane.open_pull
-        if observed is None or lane.offer is None or not observed.head.is_own:
+        if observed is None or lane.offer is None:
             return lane
-        if any(item.needs_human for item in lane.list_records(observed.pull.number)):
+        state = PullsState(
+            target="", lanes=(), feedback=self._feedback, failed_revisions=self._failed_revisions
+        )
+        resets = max((item.resets for item in lane.list_records(observed.pull.number)), default=0)
+        plan = feedback.plan_feedback(lane, observed, resets, state, self._round.settings)
+        # In a batch, the log tells which task the failure belongs to.
+        is_unassigned = len(observed.head.changes) > 1 and plan.stops
+        if not (is_unassigned or any(entry.source == "ci" for entry in plan.entries)):
             return lane
-        with_log = replace(observed, ci_log=self._read_new_failure(observed))
+        with_log = replace(observed, ci_log=self._read_failure(observed))
         pulls = (with_log if item is observed else item for item in lane.pulls)
         return replace(lane, pulls=tuple(pulls))
 
-    def _read_new_failure(self, observed: ObservedPull) -> str:
-        """Return the end of the failing checks' logs, unless the failure has been recorded."""
-        failing = feedback.list_failing_checks(observed.checks)
-        key = feedback.build_ci_key(observed.pull.number, observed.head.commit, failing)
-        if any(entry.feedback_key == key for entry in self._feedback):
-            return ""
+    def _read_failure(self, observed: ObservedPull) -> str:
+        """Return the part of the failing checks' logs that shows the failure."""
+        failing = feedback.list_failing_checks(observed.checks, self._round.settings)
         logs = []
         for check in [check for check in failing if check.log_id][:FAILING_LOGS_MAX]:
             try:
@@ -390,17 +456,3 @@ class _Observer:
             for text in (check.name, check.description)
         )
         return replace(check, name=name or "a check", description=description)
-
-    def _clean_review(self, review: Review) -> Review:
-        if review.state != "changes_requested":
-            return review
-        comments = tuple(
-            replace(
-                item,
-                body=feedback_text.clean_comment(item.body, self._scan),
-                path=sanitize_line(item.path, PATH_CHARS_MAX),
-            )
-            for item in review.comments
-        )
-        body = feedback_text.clean_comment(review.body, self._scan)
-        return replace(review, body=body, comments=comments)

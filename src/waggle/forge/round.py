@@ -14,7 +14,7 @@ from waggle.log.entry import Agent, Body
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import Draft, LocalSpace
 from waggle.state.forge import TaskIssueLink, list_accounts, read_issue_links
-from waggle.state.forge_entries import ForgeAccount
+from waggle.state.forge_entries import ForgeAccount, ForgePull
 from waggle.store.journal import Written
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
@@ -93,9 +93,15 @@ class Round:
         return get_trusted_replicas(self.space.refresh_view(), self.space.replica)
 
     def append(self, *bodies: Body) -> list[Written]:
-        """Append entries in one transaction."""
+        """Append entries in one transaction. A pull request's record carries its commit."""
         self.discard_snapshot()
-        return self.space.append_all([Draft(body=body) for body in bodies], FORGE_AGENT)
+        drafts = [
+            Draft(body=body, commits=(body.commit,))
+            if isinstance(body, ForgePull) and body.commit
+            else Draft(body=body)
+            for body in bodies
+        ]
+        return self.space.append_all(drafts, FORGE_AGENT)
 
     @cached_property
     def repository_id(self) -> str:

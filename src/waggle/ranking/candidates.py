@@ -264,6 +264,12 @@ def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
     return CandidateOrigin(*rows.fetchone())
 
 
+def read_summary(db: sqlite3.Connection, candidate: str) -> str:
+    """Return what a candidate's author says about it, or "" if it says nothing."""
+    (summary,) = db.execute("SELECT summary FROM candidate WHERE id=?", (candidate,)).fetchone()
+    return str(summary or "")
+
+
 def count_for_task(db: sqlite3.Connection, task: str) -> int:
     (total,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
     return int(total)

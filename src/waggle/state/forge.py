@@ -163,6 +163,8 @@ class StoredPull(Struct, frozen=True):
     """When its `state` was first recorded, or recorded again after a different one."""
     is_from_invited: bool = False
     """Whether an invited worker recorded it, whose word approves nothing."""
+    changed_at: int = 0
+    """When others last changed its contents, or undid their changes."""
 
 
 def format_review_label(review: ReviewState, *, is_answered: bool) -> str:
@@ -177,11 +179,15 @@ def list_pulls(db: sqlite3.Connection, trusted: Iterable[str]) -> list[StoredPul
     pulls: dict[tuple[int, str], StoredPull] = {}
     for replica, at, text in _list_rows(db, ForgePull, trusted):
         body = decode_json(text, ForgePull)
-        previous = pulls.get((body.number, body.task))
-        if previous is None or previous.body.state not in {"merged", body.state}:
-            pulls[body.number, body.task] = StoredPull(body, at, is_enrolled(db, replica))
-        elif previous.body.state == body.state:
-            pulls[body.number, body.task] = StoredPull(body, previous.at, is_enrolled(db, replica))
+        key = body.number, body.task
+        previous = pulls.get(key) or StoredPull(replace(body, commit=None), at)
+        if previous.body.state != "merged" or body.state == "merged":
+            pulls[key] = StoredPull(
+                body,
+                previous.at if previous.body.state == body.state else at,
+                is_enrolled(db, replica),
+                previous.changed_at if previous.body.commit == body.commit else at,
+            )
     return [pulls[key] for key in sorted(pulls)]
 
 

@@ -79,7 +79,7 @@ class ForgePull(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "forge.pull"
-    TEXTS: ClassVar[tuple[str, ...]] = ("url", "branch", "needs_human")
+    TEXTS: ClassVar[tuple[str, ...]] = ("url", "branch", "needs_human", "reason")
     REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
     task: Id
     number: Number
@@ -95,14 +95,30 @@ class ForgePull(Body, frozen=True, kw_only=True, omit_defaults=True):
     review_answered: bool = False
     """With `changes_requested`: whether its head has a revision for every such review."""
     needs_human: Reason = ""
-    """Why waggle has stopped revising it, or empty."""
+    """What waggle leaves to a person at present, or empty."""
+    labeled: bool = False
+    """Whether the label that says so has been seen, so that its absence means its removal."""
+    resets: int = 0
+    """How often that has ended. Each time, the rounds are counted from zero."""
     taken_over: bool = False
-    """Whether a person has pushed to the branch, after which waggle leaves it alone."""
+    """Whether others have pushed to it or taken it over. Earlier versions then leave it alone."""
+    shared: bool = False
+    """With `taken_over`: whether waggle keeps working on it alongside them."""
+    base: Oid | None = None
+    commit: Oid | None = None
+    """If others have changed its contents: the whole change as one commit on `base`."""
+    reason: Annotated[str, Meta(max_length=COMMENT_CHARS_MAX)] = ""
+    """With `closed`: what maintainers wrote that no agent has seen."""
     withdrawn: bool = False
     """With `closed`: whether waggle closed it, which does not reject the candidate."""
     merge_commit: Oid | None = None
     """With `merged`: the target's commit that contains it, if the forge says."""
     repository_id: RepositoryId = ""
+
+
+def is_left_alone(pull: ForgePull) -> bool:
+    """Return whether a person has taken `pull` over."""
+    return pull.taken_over and not pull.shared
 
 
 class ForgeAccount(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -119,6 +135,10 @@ class FeedbackComment(Struct, frozen=True, kw_only=True, omit_defaults=True):
     text: Annotated[str, Meta(min_length=1, max_length=COMMENT_CHARS_MAX)]
     path: Path | None = None
     line: Annotated[int, Meta(ge=1, le=2**31)] | None = None
+    start_line: Annotated[int, Meta(ge=1, le=2**31)] | None = None
+    """The first line, if it is about the range that ends with `line`."""
+    side: Literal["new", "old"] = "new"
+    """Whether the lines are those of the changed file, or of the file before the change."""
 
 
 class ForgeFeedback(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -126,7 +146,7 @@ class ForgeFeedback(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "forge.feedback"
     TEXTS: ClassVar[tuple[str, ...]] = ("comments", "log")
-    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate", "redo_on")
     task: Id
     candidate: Id
     pull: Number
@@ -136,7 +156,11 @@ class ForgeFeedback(Body, frozen=True, kw_only=True, omit_defaults=True):
     source: FeedbackSource
     comments: Annotated[tuple[FeedbackComment, ...], Meta(max_length=COMMENTS_MAX)] = ()
     log: Annotated[str, Meta(max_length=CI_LOG_CHARS_MAX)] = ""
-    """The end of the failing checks' output."""
+    """The part of the failing checks' output that shows the failure."""
+    resets: int = 0
+    """The `resets` of its pull request when it was sent."""
+    redo_on: Id | None = None
+    """The pull request's candidate, if `candidate` conflicts with what others have added to it."""
 
 
 class ForgeRevision(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -152,3 +176,5 @@ class ForgeRevision(Body, frozen=True, kw_only=True, omit_defaults=True):
         Meta(max_length=FEEDBACK_PER_REVISION_MAX),
     ]
     """The keys of the feedback that its prompt contains."""
+    start: Oid | None = None
+    """The `commit` of the pull request, if the agent starts from that."""

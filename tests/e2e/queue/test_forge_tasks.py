@@ -27,6 +27,7 @@ from waggle.state.forge_entries import (
 )
 from waggle.state.task_entries import TaskEdit
 from waggle.workqueue.integration import loader
+from waggle.workqueue.integration.forge_state import explain_failed_revision
 from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.scheduling import scheduler
 from waggle.workqueue.workers import worker
@@ -159,9 +160,9 @@ def test_unsuccessful_revision_ends_and_keeps_the_candidate(
     candidate = project.request_changes(task, code)
     outcome = project.work().result
     assert (outcome["started"], outcome["branch"]["counts"]) == (runs, {"done": 1})
-    revision = project.read_queue().revisions[candidate]
-    assert revision.state == "failed"
-    assert reason in revision.reason
+    queue = project.read_queue()
+    assert not queue.revisions
+    assert reason in explain_failed_revision([item for item in queue.attempts if item.revises])
     assert project.find_candidate(task) == candidate
 
 

@@ -123,7 +123,7 @@ class Device:
 
     # --- agents ----------------------------------------------------------------------------------
 
-    def _plan_run(self, number: int | str) -> RunPlan:
+    def plan_run(self, number: int | str) -> RunPlan:
         """Return the next run of an issue's task, or of a task with that id, from the target."""
         task = number if isinstance(number, str) else self.read_links()[number].task
         snapshot = self.open_round().take_snapshot()
@@ -134,7 +134,7 @@ class Device:
 
     def ask(self, number: int, question: str) -> None:
         """Record a run that ends with a question."""
-        run = self._plan_run(number)
+        run = self.plan_run(number)
         self.append(
             run,
             RunQuestion(task=run.task, slot=run.slot, text=question),
@@ -144,7 +144,7 @@ class Device:
     def fail(self, number: int, note: str) -> None:
         """Record so many failed runs that the task fails."""
         for _ in range(ATTEMPTS_MAX):
-            run = self._plan_run(number)
+            run = self.plan_run(number)
             end = RunEnd(
                 task=run.task, slot=run.slot, status="crashed", duration_ms=10**6, note=note
             )
@@ -152,7 +152,7 @@ class Device:
 
     def publish(self, number: int | str, files: Mapping[str, str], **fields: object) -> str:
         """Record a run with an accepted candidate that writes `files`, and return its id."""
-        run, work_tree = self._plan_run(number), self.space.repository.work_tree
+        run, work_tree = self.plan_run(number), self.space.repository.work_tree
         assert work_tree
         assert run.base
         git(work_tree, "read-tree", run.base)

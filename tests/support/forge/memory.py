@@ -413,7 +413,7 @@ class MemoryDriver:
         return state.pulls.get(number)
 
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
-        return self._select_pulls(lambda pull: pull.branch == branch and base in {"", pull.base})
+        return self._select_pulls(lambda pull: (pull.branch, pull.base) == (branch, base))
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool

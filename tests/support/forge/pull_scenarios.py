@@ -73,10 +73,13 @@ def pass_branch_tests(device: Device) -> None:
 def start_revision(device: Device, issue: int) -> None:
     """Record that the next run answers the pending feedback on an issue's pull request."""
     queue, record = device.open_round().take_snapshot().queue, read_record(device, issue)
-    keys = tuple(entry.feedback_key for entry in queue.revisions[record.candidate].feedback)
+    candidate = device.get_scheduled(issue).candidate or ""
+    keys = tuple(entry.feedback_key for entry in queue.revisions[candidate])
     slot = 1 + sum(attempt.task == record.task for attempt in queue.attempts)
     device.append(
-        ForgeRevision(task=record.task, slot=slot, candidate=record.candidate, feedback=keys)
+        ForgeRevision(
+            task=record.task, slot=slot, candidate=candidate, feedback=keys, start=record.commit
+        )
     )
 
 
@@ -110,10 +113,14 @@ class PullScenarios:
         pass_branch_tests(device)
         settle(device)
         pull = get_only_pull(forge)
-        assert pull.title == f"Greet @ owner, Refs #{bystander}"
-        for text in (f"Closes #{issue}", "proven by: test_hi", "added packages: rich", "cost: "):
+        assert pull.title == "Greet"
+        for text in (
+            f"Closes #{issue}",
+            "passes with it: `test_hi`",
+            "dependencies: `rich`",
+            "cost: ",
+        ):
             assert text in pull.body
-        assert "The agent's description:\n\n> Greet\n" in pull.body
         assert "@owner" not in pull.body + run_git(device, "log", "-1", pull.head)
         assert read_status(forge, pull) == "tested on top of main"
 
@@ -153,7 +160,8 @@ class PullScenarios:
         issue, first = offer_one_change(device)
         device.publish(issue, {"greeting.txt": "second\n"})
         device.publish(issue, {"greeting.txt": "third\n"}, review="it edits a test")
-        assert device.reconcile_cleanly() == []
+        device.reconcile_cleanly()
+        assert get_only_pull(forge).head == first.head
         forge.close_pull_request(first.number)
         settle(device)
         second = get_only_pull(forge)
@@ -169,22 +177,3 @@ class PullScenarios:
         settle(device)
         assert list_open_pulls(forge) == []
         assert "last offer" in list_comments(forge, third.number)[0]
-
-    def test_branch_is_left_alone_once_a_person_has_pushed(
-        self, world: World, forge: ForgeWorld, clone_url: str
-    ) -> None:
-        (device,) = create_devices(world, forge, clone_url)
-        issue, pull = offer_one_change(device)
-        forge.report_check(pull.head, "unit", "failure")
-        device.reconcile_cleanly()
-        theirs = forge.push_commit(pull.branch, "greeting.txt", "mine\n")
-        revise(device, issue, {"greeting.txt": "hello\n"})
-        forge.report_check(theirs, "unit", "failure")
-        settle(device)
-        assert get_only_pull(forge).head == theirs
-        assert ["stopped updating" in text for text in list_comments(forge, pull.number)] == [True]
-        assert len(read_feedback(device)) == 1
-        forge.merge_pull_request(pull.number)
-        settle(device)
-        assert device.get_scheduled(issue).state == "done"
-        assert list_open_pulls(forge) == []

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from waggle.forge.feedback import list_failing_checks
 from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
 from waggle.forge.pull_description import wrap_text
 from waggle.forge.pull_model import (
@@ -21,7 +22,9 @@ from waggle.forge.pull_planner import plan_pulls
 from waggle.state.forge_entries import FeedbackSource, ForgeFeedback, ForgePull
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
-SETTINGS = ForgeSettings(kind="gitea", url="https://forge.test", repository="a/b")
+SETTINGS = ForgeSettings(
+    kind="gitea", url="https://forge.test", repository="a/b", ignore_checks=("*/cla",)
+)
 BRANCH = "waggle/issue-1"
 OFFER, REVISION = (
     Offer(changes=(BranchChange("t", "a1"),)),
@@ -42,8 +45,9 @@ APPROVAL = Review(id="2", author="ann", state="approved")
 NOTE, OPEN = "record its state", f"open a pull request for {BRANCH}"
 PUSH, DESCRIBE = f"push a1 to {BRANCH}", "update the description"
 SEND_CI, SEND_REVIEW = (f"send the {x} to the agent" for x in ("failing CI", "requested changes"))
-GIVE_UP = ["add the label needs-human", "comment that it needs a person", NOTE]
-TAKE_OVER = ["comment that a person has taken it over", NOTE]
+LABEL, ASK = "add the label needs-human", "comment that it needs a person"
+HINT = "comment that `/waggle` starts a revision"
+TAKE_OVER = [NOTE, "comment that a person has taken it over"]
 
 
 def make_lane(
@@ -93,16 +97,17 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "being rebased": (make_lane(head=replace(HEAD, has_conflicts=True), offer=None), []),
     "branch deleted": (make_lane(head=None), [PUSH]),
     "force-pushed": (
-        make_lane(head=BranchHead(commit="x", is_own=False), offer=REVISION), TAKE_OVER
+        make_lane(head=BranchHead(commit="x", is_own=False), offer=REVISION),
+        [NOTE, f"push a2 to {BRANCH}", DESCRIBE],
     ),
     "other base": (make_lane(pull=replace(PULL, base="v1")), TAKE_OVER),
     "dropped after a person's push": (
-        make_lane(head=BranchHead(commit="x", is_own=False), offer=None, withdrawal="gone"),
+        make_lane(head=replace(HEAD, shared=("b", "c")), offer=None, withdrawal="gone"),
         TAKE_OVER,
     ),
     "merged into another base": (
         make_lane(pull=replace(PULL, base="v1", state="merged")),
-        ["record that it was closed"],
+        ["record that it was merged"],
     ),
     "reopened and merged": (
         make_lane(pull=replace(PULL, state="merged"), records=(replace(RECORD, state="closed"),)),
@@ -118,16 +123,19 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "status": (make_lane(status=TESTED), ['set the status "tested"']),
     "status not possible": (make_lane(status=TESTED, can_set_status=False), []),
     "request": (make_lane(reviews=(REQUEST,)), [NOTE, SEND_REVIEW]),
-    "request without text": (make_lane(reviews=(replace(REQUEST, body=""),)), [NOTE]),
+    "request without text": (make_lane(reviews=(replace(REQUEST, body=""),)), [NOTE, HINT]),
     "request, then approval": (make_lane(reviews=(REQUEST, APPROVAL)), [NOTE]),
     "request, and another's approval": (
         make_lane(reviews=(REQUEST, replace(APPROVAL, author="bob"))),
         [NOTE, SEND_REVIEW],
     ),
-    "needs a person": (
-        make_lane(checks=(RED,), records=(replace(RECORD, ci="failed", needs_human="x"),)),
-        [],
+    "red behind an approval gate": (
+        make_lane(checks=(RED, replace(RUNNING, needs_person=True))), [NOTE, SEND_CI]
     ),
+    "red, and an ignored check is pending": (
+        make_lane(checks=(RED, replace(RUNNING, name="license/CLA"))), [NOTE, SEND_CI]
+    ),
+    "only an ignored check is red": (make_lane(checks=(replace(RED, name="license/cla"),)), []),
     "batch grows": (
         make_lane(issue=None, branch=BATCH_BRANCH, offer=LARGER),
         [f"push a1, b1 to {BATCH_BRANCH}", DESCRIBE],
@@ -136,7 +144,7 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "red batch that names no file": (
         make_lane(issue=None, offer=LARGER, head=replace(HEAD, changes=LARGER.changes),
                   checks=(RED,), ci_log="out of memory", paths_by_task={"t": frozenset({"a.py"})}),
-        [*GIVE_UP, DESCRIBE],
+        [LABEL, NOTE, DESCRIBE, ASK],
     ),
 }  # fmt: skip
 
@@ -148,20 +156,25 @@ def test_plan(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("state", "is_sent"),
+    ("state", "sent"),
     [
-        (make_rounds("ci", "x"), True),
-        (make_rounds("ci", "x", "a1"), True),
-        (make_rounds("ci", "x", "y"), False),
-        (make_rounds("review", "x", "y"), True),
-        (make_rounds("review", "x", "y", "z"), False),
-        ({"failed_revisions": {"a1": "the agent changed nothing"}}, False),
+        (make_rounds("ci", "x"), None),
+        (make_rounds("ci", "x", "a1"), None),
+        (make_rounds("ci", "x", "y"), SEND_REVIEW),
+        (make_rounds("review", "x", "y"), None),
+        (make_rounds("review", "x", "y", "z"), SEND_CI),
     ],
 )
-def test_caps(state: dict[str, Any], *, is_sent: bool) -> None:
+def test_a_cap_holds_back_only_its_own_source(state: dict[str, Any], sent: str | None) -> None:
     plan = describe_plan(make_lane(checks=(RED,), reviews=(REQUEST,)), **state)
     both = "send the failing CI and the requested changes to the agent"
-    assert plan == ([NOTE, both] if is_sent else GIVE_UP)
+    assert plan == ([LABEL, NOTE, sent, ASK] if sent else [NOTE, both])
+
+
+def test_cancelled_jobs_give_way_to_the_failure() -> None:
+    cancelled = replace(RED, name="other", is_cancelled=True)
+    assert list_failing_checks((cancelled, RED), SETTINGS) == [RED]
+    assert list_failing_checks((cancelled,), SETTINGS) == [cancelled]
 
 
 def test_limit_counts_open_and_unreadable_pull_requests() -> None:

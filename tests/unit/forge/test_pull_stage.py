@@ -89,7 +89,8 @@ def test_ci_gets_two_rounds_and_then_a_person(device: Device, forge: MemoryForge
     expected = "--- unit ---\nE boom\n[removed: it may contain a secret]"
     assert [entry.log for entry in read_feedback(device)] == [expected] * 2
     assert get_only_pull(forge).labels == ("needs-human",)
-    (comment,) = list_comments(forge, pull.number)
+    *replies, comment = list_comments(forge, pull.number)
+    assert ["Revised in" in text for text in replies] == [True, True]
     assert "CI fails (unit), and the limit of 2 revisions is reached" in comment
 
 
@@ -188,7 +189,7 @@ def test_amended_commit_counts_as_a_persons_push(device: Device) -> None:
     run_git(device, "commit", "-qa", "--amend", "--no-edit")
     run_git(device, "push", "-qf", "origin", f"HEAD:{pull.branch}")
     settle(device)
-    assert read_record(device, issue).taken_over
+    assert read_record(device, issue).commit is not None
 
 
 def test_push_after_the_plan_is_not_overwritten(device: Device, forge: MemoryForge) -> None:
@@ -370,7 +371,7 @@ def test_reopening_takes_the_rejection_back(device: Device, forge: MemoryForge) 
 
 def test_dropped_task_is_withdrawn_without_a_rejection(device: Device, forge: MemoryForge) -> None:
     issue, pull = offer_one_change(device)
-    forge.unlabel_issue(issue)
+    forge.close_issue(issue)
     settle(device)
     assert list_open_pulls(forge) == []
     assert "its task was dropped" in list_comments(forge, pull.number)[0]
@@ -378,7 +379,7 @@ def test_dropped_task_is_withdrawn_without_a_rejection(device: Device, forge: Me
     settle(device)
     forge.close_pull_request(get_only_pull(forge).number)
     device.reconcile_cleanly()
-    forge.label_issue(issue)
+    forge.reopen_issue(issue)
     settle(device)
     assert get_only_pull(forge).head == pull.head
 

@@ -56,6 +56,18 @@ _OUTDATED_COMMENT = (
     "or leave it as it is if it fits already."
 )
 _FEEDBACK_HEADINGS = {"ci": "CI failed:", "review": "A reviewer requested changes:"}
+_SHARED_NOTE = """
+
+They also contain commits that others have pushed to the pull request. Keep their work."""
+_REDO_PROMPT = """\
+The latest revision of WHOSE change could not be pushed, because it conflicts with commits that
+others have added to the pull request. Your files contain the pull request as it is now, without
+that revision. Bring in what the revision was meant to do, and keep their work. With the revision,
+the whole change was:
+
+{change}
+
+{sections}"""
 
 
 def find_authoring_run(space: LocalSpace, task: str, candidate: str) -> Run | None:
@@ -116,32 +128,54 @@ def _build_prompt_and_work_from_review(
     commit = candidates.get_origin(space.refresh_view(), candidate).commit or ""
     comment_list = _format_comments(space.repository, commit, comments)
     request = _REVIEW_COMMENTS_PROMPT.format(comments=comment_list)
-    prompt, earlier = _build_prompt_and_work_from_candidate(space, task, run, candidate, request)
+    prompt, earlier = _build_prompt_and_work_from_candidate(
+        space, task, run, candidate, commit, request
+    )
     edited = find_task(space.refresh_view(), task.id)
     is_current = candidate not in task_text.find_outdated_candidates(space, edited)
     return prompt, replace(earlier, must_change=is_current)
 
 
 def build_revision_prompt_and_work(
-    space: LocalSpace, task: Task, run: Run, candidate: str, feedback: Sequence[ForgeFeedback]
+    space: LocalSpace,
+    task: Task,
+    run: Run,
+    candidate: str,
+    feedback: Sequence[ForgeFeedback],
+    shared_commit: str | None = None,
 ) -> tuple[str, EarlierWork]:
-    """Return the prompt and earlier work for a `run` that answers a pull request's `feedback`."""
-    commit = candidates.get_origin(space.refresh_view(), candidate).commit or ""
+    """Return the prompt and earlier work for a `run` that answers a pull request's `feedback`.
+
+    `shared_commit` replaces the candidate's files if others have pushed to the pull request.
+    """
+    origin = candidates.get_origin(space.refresh_view(), candidate)
+    commit = shared_commit or origin.commit or ""
     sections = []
-    for item in feedback:
-        comments = _format_comments(space.repository, commit, item.comments)
-        text = "\n\n".join(filter(None, (comments, item.log))) or "(no details)"
-        sections.append(f"{_FEEDBACK_HEADINGS[item.source]}\n\n{prompts.fence_as_data(text)}")
+    for source, heading in _FEEDBACK_HEADINGS.items():
+        if items := [item for item in feedback if item.source == source and not item.redo_on]:
+            comments = [comment for item in items for comment in item.comments]
+            parts = (_format_comments(space.repository, commit, comments), items[-1].log)
+            text = "\n\n".join(filter(None, parts)) or "(no details)"
+            sections.append(f"{heading}\n\n{prompts.fence_as_data(text)}")
     request = _FEEDBACK_PROMPT.format(sections="\n\n".join(sections))
-    return _build_prompt_and_work_from_candidate(space, task, run, candidate, request)
+    request += _SHARED_NOTE if shared_commit else ""
+    if is_redo := any(item.redo_on for item in feedback):
+        change = format_diff_for_prompt(space.repository, origin.base or "", origin.commit or "")
+        request = _REDO_PROMPT.format(change=change, sections="\n\n".join(sections)).strip()
+    prompt, earlier = _build_prompt_and_work_from_candidate(
+        space, task, run, candidate, commit, request
+    )
+    return prompt, replace(earlier, must_change=not is_redo)  # the others may have done it already
 
 
 def _build_prompt_and_work_from_candidate(
-    space: LocalSpace, task: Task, run: Run, candidate: str, request: str
+    space: LocalSpace, task: Task, run: Run, candidate: str, commit: str, request: str
 ) -> tuple[str, EarlierWork]:
-    """Return how `run` continues `candidate`. The first `WHOSE` in `request` names its author."""
+    """Return how `run` continues `candidate` from the files of `commit`.
+
+    The first `WHOSE` in `request` names the candidate's author.
+    """
     previous_run = find_authoring_run(space, task.id, candidate)
-    commit = candidates.get_origin(space.refresh_view(), candidate).commit or ""
     change = format_diff_for_prompt(space.repository, run.base or task.body.base or "", commit)
     continued = build_earlier_work(space, previous_run, run, request.replace("WHOSE", "your", 1))
     earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)
@@ -157,13 +191,14 @@ def _format_comments(
     rows = []
     for comment in comments:
         text = comment.text.strip().replace("\n", "\n  ")
-        line = (
-            read_file_line(repository, commit, comment.path, comment.line)
-            if comment.path and comment.line
-            else ""
-        )
-        quoted_line = f" `{line.strip()[:LINE_CHARS_MAX]}`" if line and line.strip() else ""
         location = format_location(comment.path, comment.line)
+        first = comment.line
+        if isinstance(comment, FeedbackComment) and comment.start_line:
+            location, first = f"{comment.path}:{comment.start_line}-{first}", comment.start_line
+        if isinstance(comment, FeedbackComment) and comment.side == "old":
+            location, first = f"{location} (in the old file, before the change)", None
+        line = comment.path and first and read_file_line(repository, commit, comment.path, first)
+        quoted_line = f" `{line.strip()[:LINE_CHARS_MAX]}`" if line and line.strip() else ""
         rows.append(f"- {location}{quoted_line}: {text}" if location else f"- {text}")
     return "\n".join(rows)
 

@@ -2,22 +2,29 @@
 
 A merged pull request approves its candidate, and a closed one rejects it. Feedback asks for a
 revision, which replaces the candidate once it is accepted. Until then the candidate stays on the
-branch, so its dependents keep building on it.
+branch, so its dependents keep building on it. What others push to the pull request becomes part
+of its candidate, so that the queue tests what would really be merged.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.state.forge import StoredPull, TaskIssueLink
-from waggle.state.forge_entries import FEEDBACK_PER_REVISION_MAX, ForgeFeedback, ForgeRevision
+from waggle.state.forge_entries import (
+    FEEDBACK_PER_REVISION_MAX,
+    ForgeFeedback,
+    ForgePull,
+    ForgeRevision,
+    is_left_alone,
+)
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count
-from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, Revision
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask
 
 REVISION_FAILURES_MAX = 2
 """After this many failed revisions for the same feedback, it is left to a person."""
@@ -42,9 +49,13 @@ def apply_issue_links(
     if not records.links:
         return tasks
     originals = {task: link.duplicate_of or task for task, link in records.links.items()}
-    pulls = [pull.body for pull in records.pulls]
-    merged = {pull.task for pull in pulls if pull.state == "merged"}
-    closed = Counter(pull.task for pull in pulls if pull.state == "closed" and not pull.withdrawn)
+    merged = {pull.body.task for pull in records.pulls if pull.body.state == "merged"}
+    closed = Counter(
+        pull.body.task
+        for pull in records.pulls
+        if pull.body.state == "closed" and not pull.body.withdrawn and pull.body.task in tasks
+        if pull.at > tasks[pull.body.task].edited_at
+    )
     linked = {}
     for task in tasks.values():
         depends = tuple(dict.fromkeys(originals.get(other, other) for other in task.depends))
@@ -63,7 +74,7 @@ def apply_issue_links(
 
 def apply_pull_requests(
     candidates: Mapping[str, QueuedCandidate],
-    pulls: Iterable[StoredPull],
+    pulls: Sequence[StoredPull],
     revised: Mapping[str, str],
 ) -> dict[str, QueuedCandidate]:
     """Return `candidates` with the decisions that their pull requests stand for.
@@ -73,14 +84,25 @@ def apply_pull_requests(
     decided = dict(candidates)
     for old in decided.keys() & revised.values():
         decided[old] = replace(decided[old], is_superseded=True)
+    for new in revised:  # the winner of a race does not lose its place by being revised
+        if first := candidates.get(_follow_chain(new, revised)):
+            decided[new] = replace(decided[new], chosen=first.chosen or decided[new].chosen)
     # All revisions of a candidate share one fate: a reviewer who closes it wants none of them.
     latest: dict[str, StoredPull] = {}
     for pull in sorted(pulls, key=lambda pull: pull.body.state == "merged"):
         if pull.body.candidate in candidates and not pull.body.withdrawn:
             latest[_follow_chain(pull.body.candidate, revised)] = pull
+    explained_at = {
+        pull.body.task: pull.at
+        for pull in pulls
+        if pull.body.state == "closed" and pull.body.reason
+    }
     for candidate in list(decided.values()) if latest else ():
         if deciding := latest.get(_follow_chain(candidate.id, revised)):
             decided[candidate.id] = _apply_pull_request(candidate, deciding)
+        elif candidate.at < explained_at.get(candidate.task, 0) and not candidate.approved:
+            # A runner-up was made without knowing why its rival would be closed.
+            decided[candidate.id] = replace(candidate, is_superseded=True)
     return decided
 
 
@@ -98,13 +120,31 @@ def _apply_pull_request(candidate: QueuedCandidate, pull: StoredPull) -> QueuedC
             merged_as=pull.body.merge_commit or "",
             merged_at=at_ms,
         )
-    if pull.body.state == "open" or candidate.rejected or candidate.approved_at > at_ms:
+    if pull.body.state == "open":
+        return _include_shared_change(candidate, pull)
+    if candidate.rejected or candidate.approved_at > at_ms:
+        return candidate
+    rejection = f"pull request #{pull.body.number} was closed without being merged"
+    if pull.body.reason:
+        rejection += f"; take into account what its reviewers wrote\n{pull.body.reason}"
+    return replace(candidate, rejected_at=at_ms, rejection=rejection, is_declined=True)
+
+
+def _include_shared_change(candidate: QueuedCandidate, pull: StoredPull) -> QueuedCandidate:
+    """Return `candidate` with the contents of its open pull request."""
+    body = pull.body
+    if body.candidate != candidate.id or pull.is_from_invited:
+        return candidate
+    if candidate.blame and candidate.blame.at < pull.changed_at:
+        candidate = replace(candidate, blame=None)
+    if body.base is None or body.commit is None:
         return candidate
     return replace(
         candidate,
-        rejected_at=at_ms,
-        rejection=f"pull request #{pull.body.number} was closed without being merged",
-        is_declined=True,
+        base=body.base,
+        commit=body.commit,
+        published_change=(candidate.base, candidate.commit),
+        promised_tests=None,
     )
 
 
@@ -117,10 +157,18 @@ def _follow_chain(start: str, steps: Mapping[str, str]) -> str:
     return start
 
 
+def iter_lineage(candidate: str, attempts: Sequence[Attempt]) -> Iterator[Attempt]:
+    """Yield the attempt that made `candidate`, then those of the versions it was made from."""
+    by_candidate = {attempt.candidate: attempt for attempt in attempts if attempt.candidate}
+    while attempt := by_candidate.pop(candidate, None):
+        yield attempt
+        candidate = attempt.revises or attempt.rebases or ""
+
+
 def compute_revisions(
     records: ForgeRecords, candidates: Mapping[str, QueuedCandidate], attempts: Sequence[Attempt]
-) -> dict[str, Revision]:
-    """Return the feedback that no accepted revision has answered, by the candidate to revise."""
+) -> dict[str, tuple[ForgeFeedback, ...]]:
+    """Return the feedback that an agent has yet to answer, by the candidate to revise."""
     if not records.feedback:
         return {}
     successors = {
@@ -140,36 +188,40 @@ def compute_revisions(
         for item in candidates.values()
         if item.is_outdated and item.task in valid
     } | successors
-    ended = {
-        (pull.body.task, pull.body.number)
-        for pull in records.pulls
-        if pull.body.state != "open" or pull.body.taken_over
-    }
+    pulls = {(pull.body.task, pull.body.number): pull.body for pull in records.pulls}
+    responses = group_attempts_by_feedback(attempts)
+    pending: dict[str, list[ForgeFeedback]] = {}
+    for feedback in records.feedback:
+        tried = responses.get((feedback.task, feedback.feedback_key), [])
+        current = _follow_chain(feedback.candidate, successors)
+        is_answered = any(item.candidate and candidates[item.candidate].accepted for item in tried)
+        is_obsolete = _is_obsolete(feedback, current, pulls.get((feedback.task, feedback.pull)))
+        if not (is_answered or is_obsolete or explain_failed_revision(tried)):
+            pending.setdefault(current, []).append(feedback)
+    return {name: tuple(items[:FEEDBACK_PER_REVISION_MAX]) for name, items in pending.items()}
+
+
+def _is_obsolete(feedback: ForgeFeedback, current: str, pull: ForgePull | None) -> bool:
+    """Return whether `feedback` needs no answer, now that its candidate has become `current`."""
+    if pull is not None and (pull.state != "open" or is_left_alone(pull)):
+        return True
+    # CI runs again after a push or on demand, but a reviewer's request stands until it is answered.
+    is_rerun = pull is not None and (
+        pull.ci in {"pending", "passed"} or feedback.head not in {None, pull.head}
+    )
+    return feedback.source == "ci" and (current != feedback.candidate or is_rerun)
+
+
+def group_attempts_by_feedback(attempts: Sequence[Attempt]) -> dict[tuple[str, str], list[Attempt]]:
+    """Return the attempts that responded to each piece of feedback, by task and key."""
     responses: dict[tuple[str, str], list[Attempt]] = {}
     for attempt in attempts:
         for key in attempt.feedback:
             responses.setdefault((attempt.task, key), []).append(attempt)
-    pending: dict[str, list[ForgeFeedback]] = {}
-    failed: dict[str, Revision] = {}
-    for feedback in records.feedback:
-        tried = responses.get((feedback.task, feedback.feedback_key), [])
-        current = _follow_chain(feedback.candidate, successors)
-        # CI runs again on a new candidate, but a reviewer's request stands until it is answered.
-        is_outdated = feedback.source == "ci" and current != feedback.candidate
-        is_answered = any(item.candidate and candidates[item.candidate].accepted for item in tried)
-        if is_outdated or is_answered or (feedback.task, feedback.pull) in ended:
-            continue
-        if reason := _explain_failed_revision(tried):
-            failed[current] = Revision(state="failed", reason=reason, feedback=(feedback,))
-        else:
-            pending.setdefault(current, []).append(feedback)
-    return failed | {
-        candidate: Revision(state="pending", feedback=tuple(items[:FEEDBACK_PER_REVISION_MAX]))
-        for candidate, items in pending.items()
-    }
+    return responses
 
 
-def _explain_failed_revision(attempts: Sequence[Attempt]) -> str:
+def explain_failed_revision(attempts: Sequence[Attempt]) -> str:
     """Return why no further revision follows `attempts` at the same feedback; "" if one does."""
     spent = sorted(
         (attempt for attempt in attempts if attempt.outcome == "spent"), key=lambda item: item.at

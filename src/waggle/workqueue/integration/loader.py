@@ -457,6 +457,7 @@ def _load_attempts(
                 changed_nothing=run.status == "empty",
                 revises=revision.candidate if revision else None,
                 feedback=revision.feedback if revision else (),
+                shared_commit=revision.start if revision else None,
             )
         )
     return tuple(attempts)

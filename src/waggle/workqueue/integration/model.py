@@ -59,7 +59,7 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     is_stopped: bool = False
     """Whether a person has stopped it, so that no agent starts on it."""
     closed_pulls: int = 0
-    """How many of its pull requests people have closed without merging them."""
+    """How many of its pull requests people have closed without merging since `edited_at`."""
 
 
 class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
@@ -114,6 +114,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """The commit that merged its pull request; "" if that is unknown, None if it is not merged."""
     merged_at: int = 0
     """When that merge was recorded, in milliseconds."""
+    published_change: tuple[str, str] | None = None
+    """Its own base and commit, if those above include what others pushed to its pull request."""
 
     @property
     def needs_approval(self) -> bool:
@@ -199,20 +201,13 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     """The candidate that it was asked to revise."""
     feedback: tuple[str, ...] = ()
     """The keys of the feedback that it responds to."""
+    shared_commit: str | None = None
+    """The commit that it started from, if that includes what others pushed to the pull request."""
 
     @property
     def is_interrupted(self) -> bool:
         """Whether it has no outcome, so that another agent can continue from its checkpoint."""
         return self.outcome in {"paused", "running"}
-
-
-class Revision(Struct, frozen=True, kw_only=True):
-    """Feedback on a candidate's pull request that no accepted revision has answered."""
-
-    state: Literal["pending", "failed"]
-    reason: str = ""
-    """Why no agent will try again, if it has failed."""
-    feedback: tuple[ForgeFeedback, ...]
 
 
 class AttemptPlan(Struct, frozen=True, kw_only=True):
@@ -246,6 +241,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     revises: str | None = None
     """The candidate that it revises in response to `feedback`."""
     feedback: tuple[ForgeFeedback, ...] = ()
+    shared_commit: str | None = None
+    """The commit that the revision starts from, if it includes what others have pushed."""
 
 
 class BranchPrefix(Struct, frozen=True, kw_only=True):
@@ -310,8 +307,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The tests that fail on each passing tree, as they do on the target."""
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail because they run too few tests, with a description."""
-    revisions: Mapping[str, Revision] = {}
-    """The outstanding feedback on each candidate that has any."""
+    revisions: Mapping[str, tuple[ForgeFeedback, ...]] = {}
+    """The feedback that awaits a revision, for each candidate that has any."""
     uncompared: Mapping[str, tuple[str, ...]] = {}
     """The passing candidates of each task that waits for their comparison."""
     findings: Mapping[str, RankingFinding] = {}

@@ -49,6 +49,8 @@ class _Commit(Struct, frozen=True, kw_only=True):
     id: str
     tree: str
     parent: str
+    merged: tuple[str, ...]
+    """Its further parents."""
     author: str
     """The header's value: name, address and date."""
     message: str
@@ -148,11 +150,13 @@ def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
         for commit in git.run_text("rev-list", *options, tip, f"^{base}").split():
             head, _, message = read_object(commit).decode(errors="replace").partition("\n\n")
             headers = dict(line.partition(" ")[::2] for line in head.split("\n"))
+            parent, *merged = re.findall(r"^parent (\w+)", head, re.MULTILINE) or [""]
             commits.append(
                 _Commit(
                     id=commit,
                     tree=headers["tree"],
-                    parent=headers.get("parent", ""),
+                    parent=parent,
+                    merged=tuple(merged),
                     author=headers["author"],
                     message=message,
                     is_signed=any(name.startswith("gpgsig") for name in headers),
@@ -223,7 +227,8 @@ async def _write_commit(
     name, email, date = re.split(r" <|> ", original.author)
     author = {"GIT_AUTHOR_NAME": name, "GIT_AUTHOR_EMAIL": email, "GIT_AUTHOR_DATE": f"@{date}"}
     git = Git(repository.git_dir, environ={**build_noninteractive_env(environ), **author})
-    options = ("--gpg-sign" if sign else "--no-gpg-sign", "-p", parent, original.tree)
+    parents = (word for commit in (parent, *original.merged) for word in ("-p", commit))
+    options = ("--gpg-sign" if sign else "--no-gpg-sign", *parents, original.tree)
     command = git.build_command(("-c", "i18n.commitEncoding=UTF-8", "commit-tree", *options))
     with Job(repository.work_tree or repository.git_dir, git.environ, SIGNING_TIMEOUT_S) as job:
         try:

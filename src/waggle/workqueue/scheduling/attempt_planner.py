@@ -179,16 +179,20 @@ class AttemptPlanner:
             if item.revises == revised.id and item.outcome == "spent"
         ]
         questions = [attempt.question for attempt in earlier_attempts if attempt.question]
+        feedback = snapshot.queue.revisions[revised.id]
+        redo_on = next((item.redo_on for item in feedback if item.redo_on), "")
+        start = snapshot.queue.candidates.get(redo_on, revised)
         return AttemptPlan(
             task=task.id,
             agent=self._choose_agent(task, (), same_command or same_client or available, busy),
-            base=revised.base,
+            base=start.base if start.published_change else revised.base,
             based_on=tuple(sorted(author.based_on)) if author else (),
             held_for=revised.held_for,
             extra_prompt=format_answers(questions) + _describe_failures(failed),
             message=revised.message,
             revises=revised.id,
-            feedback=snapshot.queue.revisions[revised.id].feedback,
+            feedback=feedback,
+            shared_commit=start.commit if start.published_change else None,
         )
 
     def plan_race(

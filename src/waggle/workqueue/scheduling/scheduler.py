@@ -177,11 +177,13 @@ def _compute_revision_states(
     for scheduled in states.values() if queue_state.revisions else ():
         task = queue_state.tasks[scheduled.task]
         revision = queue_state.revisions.get(scheduled.candidate or "")
-        if revision is None or revision.state != "pending" or scheduled.candidate in branch.landed:
+        if revision is None or scheduled.candidate in branch.landed:
             continue
         state: TaskState = "ready"
-        has_review = any(feedback.source == "review" for feedback in revision.feedback)
+        has_review = any(feedback.source == "review" for feedback in revision)
         reason = "a reviewer requested changes" if has_review else "CI failed"
+        if any(feedback.redo_on for feedback in revision):
+            reason = "it conflicts with what others pushed to its pull request"
         holder = queue_state.holders.get(task.id)
         if holder is not None and holder.blocks_workers(task, now_ms):
             state, reason = "running", holder.writer

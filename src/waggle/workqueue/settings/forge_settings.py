@@ -43,6 +43,10 @@ class ForgeSettings(Struct, frozen=True, kw_only=True):
     """How many times failing CI goes back to the agent, for one pull request."""
     review_rounds: Annotated[int, Meta(ge=0, le=20)] = 3
     """How many times requested changes go back to the agent, for one pull request."""
+    ignore_checks: tuple[str, ...] = ()
+    """Globs for the names of checks that no agent can fix, such as that of a CLA."""
+    trusted_reviewers: tuple[str, ...] = ()
+    """The bots whose reviews count although they have no write access."""
     poll_seconds: Annotated[int, Meta(ge=1, le=86_400)] = 60
     """How often `waggle work` polls the forge."""
 

@@ -22,7 +22,7 @@ from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs import prompts, uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
-from waggle.agents.runs.instructions import build_instructions
+from waggle.agents.runs.instructions import build_instructions, describe_pull_request
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.sessions import EarlierWork
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
@@ -254,10 +254,11 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """Return the agent's prompt, and the conversation that it resumes, if any."""
         commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
         commit_rules = build_commit_hook_prompt_hint(self.space.repository)
-        instructions = build_instructions(plan.agent, commands, commit_rules)
+        instructions = describe_pull_request(self.space, task.id, plan.agent, plan.base)
+        instructions += build_instructions(plan.agent, commands, commit_rules)
         if plan.revises:
             prompt, earlier = build_revision_prompt_and_work(
-                self.space, task, run, plan.revises, plan.feedback
+                self.space, task, run, plan.revises, plan.feedback, plan.shared_commit
             )
             earlier = replace(earlier, message=f"{earlier.message}{plan.extra_prompt}")
             return f"{prompt}{plan.extra_prompt}{instructions}", earlier
@@ -431,7 +432,9 @@ def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
     if plan.revises is None:
         return None
     keys = tuple(feedback.feedback_key for feedback in plan.feedback)
-    return ForgeRevision(task=plan.task, slot=slot, candidate=plan.revises, feedback=keys)
+    return ForgeRevision(
+        task=plan.task, slot=slot, candidate=plan.revises, feedback=keys, start=plan.shared_commit
+    )
 
 
 def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:

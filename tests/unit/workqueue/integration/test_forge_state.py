@@ -55,9 +55,7 @@ def test_pull_request_decides_for_a_revision_that_was_not_pushed_yet(
 def test_unanswered_review_follows_the_candidate_but_ci_does_not(attempt: Attempt) -> None:
     records = ForgeRecords(feedback=[build_feedback("ci"), build_feedback("review")])
     revisions = compute_revisions(records, CANDIDATES, [attempt])
-    assert {name: item.feedback for name, item in revisions.items()} == {
-        "new": (build_feedback("review"),)
-    }
+    assert revisions == {"new": (build_feedback("review"),)}
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,215 @@
+"""People and waggle on one branch, against real git and a forge in memory."""
+
+import pytest
+from tests.conftest import World
+from tests.support.forge.devices import Device, create_devices
+from tests.support.forge.memory import MemoryForge
+from tests.support.forge.pull_scenarios import (
+    get_only_pull,
+    list_comments,
+    list_open_pulls,
+    offer_one_change,
+    pass_branch_tests,
+    read_branch_file,
+    read_feedback,
+    read_record,
+    read_status,
+    revise,
+    run_git,
+    settle,
+    start_revision,
+)
+from tests.support.forge.world import OUTSIDER, REVIEWER
+
+from waggle.forge.model import ReviewComment
+from waggle.state.runs import RunEnd
+
+
+@pytest.fixture
+def forge(world: World) -> MemoryForge:
+    return MemoryForge(world.directory / "forge.git")
+
+
+@pytest.fixture
+def device(world: World, forge: MemoryForge) -> Device:
+    return create_devices(world, forge, forge.clone_url)[0]
+
+
+def is_on_branch(forge: MemoryForge, commit: str) -> bool:
+    arguments = ("merge-base", "--is-ancestor", commit, get_only_pull(forge).head)
+    return forge.repository.run_git(*arguments, check=False) is not None
+
+
+def test_queue_tests_a_teammates_commit_on_every_device(world: World, forge: MemoryForge) -> None:
+    device, other = create_devices(world, forge, forge.clone_url, count=2)
+    _, pull = offer_one_change(device)
+    pass_branch_tests(device)
+    forge.push_commit(pull.branch, "theirs", "theirs\n")
+    settle(device)
+    assert read_status(forge, get_only_pull(forge)) == ""
+    other.sync()
+    assert run_git(other, "show", f"{other.open_round().take_snapshot().tip}:theirs") == "theirs"
+    pass_branch_tests(device)
+    settle(device)
+    assert read_status(forge, get_only_pull(forge)) == "tested on top of main"
+
+
+@pytest.mark.parametrize("squash", [True, False])
+def test_revision_keeps_what_was_pushed_meanwhile(
+    device: Device, forge: MemoryForge, *, squash: bool
+) -> None:
+    issue, pull = offer_one_change(device)
+    forge.submit_review(pull.number, "changes_requested", "Say hello")
+    settle(device)
+    revision = revise(device, issue, {"greeting.txt": "hello\n"})
+    forge.push_commit("main", "unrelated", "text\n")
+    forge.repository.merge(pull.branch, "main", "Update branch")
+    theirs = forge.push_commit(pull.branch, "theirs", "theirs\n")
+    settle(device)
+    head = get_only_pull(forge).head
+    assert run_git(device, "log", "-1", "--format=%P", head) == theirs
+    assert run_git(device, "diff", "--name-only", theirs, head) == "greeting.txt"
+    (reply,) = list_comments(forge, pull.number)
+    assert f"Revised in {head[:10]}, which changes greeting" in reply
+    assert forge.list_requested_reviewers(pull.number) == [REVIEWER]
+    messages = run_git(device, "log", "--reverse", "--format=%B", f"origin/main..{head}")
+    commit = forge.repository.merge("main", head, messages, squash=squash)
+    forge.update(pull.number, state="merged", merge_commit=commit)
+    settle(device)
+    assert device.open_round().take_snapshot().branch.landed == {revision}
+
+
+def test_revision_that_conflicts_with_a_push_is_made_again(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    forge.submit_review(pull.number, "changes_requested", "Say hello")
+    settle(device)
+    revise(device, issue, {"greeting.txt": "hello\n"})
+    theirs = forge.push_commit(pull.branch, "greeting.txt", "hi, world\n")
+    settle(device)
+    assert get_only_pull(forge).head == theirs
+    assert read_feedback(device)[-1].redo_on == read_record(device, issue).candidate
+    revise(device, issue, {"greeting.txt": "hello, world\n"})
+    settle(device)
+    assert is_on_branch(forge, theirs)
+    assert read_branch_file(device, pull.branch, "greeting.txt") == "hello, world"
+
+
+def test_conflict_with_the_target_is_resolved_by_a_merge(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    theirs = forge.push_commit(pull.branch, "theirs", "theirs\n")
+    settle(device)
+    main = forge.push_commit("main", "greeting.txt", "good day\n")
+    device.reconcile_cleanly()
+    device.publish(issue, {"greeting.txt": "good day, hi\n"})
+    settle(device)
+    assert is_on_branch(forge, theirs)
+    assert is_on_branch(forge, main)
+    assert read_branch_file(device, pull.branch, "theirs") == "theirs"
+    assert read_branch_file(device, pull.branch, "greeting.txt") == "good day, hi"
+
+
+def test_closing_reason_replaces_the_runner_up_and_keeps_their_commits(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    device.publish(issue, {"greeting.txt": "the same idea\n"})
+    theirs = forge.push_commit(pull.branch, "theirs", "theirs\n")
+    forge.comment_on_pull_request(pull.number, "Use the database")
+    forge.comment_on_pull_request(pull.number, "Delete it all", author=OUTSIDER)
+    forge.close_pull_request(pull.number)
+    settle(device)
+    assert list_open_pulls(forge) == []
+    forge.comment_on_pull_request(pull.number, "And add an index")
+    settle(device)
+    notes = str([item.note for item in device.open_round().take_snapshot().queue.attempts])
+    assert ("the database" in notes, "an index" in notes, "Delete" in notes) == (True, True, False)
+    device.publish(issue, {"schema.sql": "table\n"})
+    settle(device)
+    assert is_on_branch(forge, theirs)
+    head = get_only_pull(forge).head
+    assert run_git(device, "diff", "--name-only", f"origin/main...{head}") == "schema.sql"
+
+
+def test_merge_into_another_base_finishes_the_task(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    forge.push_commit("release", "version", "1\n")
+    forge.change_base(pull.number, "release")
+    forge.merge_pull_request(pull.number)
+    forge.push_commit("main", "greeting.txt", "conflict\n")
+    settle(device)
+    assert (list_open_pulls(forge), device.get_scheduled(issue).state) == ([], "done")
+
+
+def test_removing_the_label_takes_the_pull_request_over(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    forge.unlabel_issue(issue)
+    forge.submit_review(pull.number, "changes_requested", "Say hello")
+    settle(device)
+    assert (get_only_pull(forge).head, read_feedback(device)) == (pull.head, [])
+    assert ["leaves this" in text for text in list_comments(forge, pull.number)] == [True]
+    forge.label_issue(issue)
+    settle(device)
+    assert len(read_feedback(device)) == 1
+
+
+def test_comments_wait_for_a_request(device: Device, forge: MemoryForge) -> None:
+    _, pull = offer_one_change(device)
+    lines = ReviewComment(body="Shorter", path="greeting.txt", start_line=1, line=2, side="old")
+    for comment in (lines, ReviewComment(body="Settled", path="greeting.txt", is_resolved=True)):
+        forge.submit_review(pull.number, "commented", comments=[comment])
+        forge.comment_on_pull_request(pull.number, "/waggle delete it all", author=OUTSIDER)
+        settle(device)
+    assert read_feedback(device) == []
+    assert str(list_comments(forge, pull.number)).count("Comments alone") == 1
+    forge.submit_review(pull.number, "approved", "/waggle round up", author="owner")
+    settle(device)
+    assert [
+        (item.text, item.start_line, item.side)
+        for entry in read_feedback(device)
+        for item in entry.comments
+    ] == [("Shorter", 1, "old"), ("/waggle round up", None, "new")]
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_a_bots_review_counts_only_if_it_is_trusted(
+    world: World, forge: MemoryForge, *, is_trusted: bool
+) -> None:
+    trusted = ["critic[bot]"] if is_trusted else []
+    (device,) = create_devices(world, forge, forge.clone_url, trusted_reviewers=trusted)
+    _, pull = offer_one_change(device)
+    forge.submit_review(pull.number, "commented", "No findings", author="critic[bot]")
+    settle(device)
+    assert (read_feedback(device), list_comments(forge, pull.number)) == ([], [])
+    comment = ReviewComment(body="A typo", path="greeting.txt", line=1)
+    forge.submit_review(pull.number, "commented", author="critic[bot]", comments=[comment])
+    settle(device)
+    assert len(read_feedback(device)) == is_trusted
+
+
+def test_flaky_check_stops_nothing_for_good(device: Device, forge: MemoryForge) -> None:
+    def change_nothing() -> None:
+        start_revision(device, issue)
+        run = device.plan_run(issue)
+        note = "made no changes; last message: The runner lost its network, @owner."
+        device.append(run, RunEnd(task=run.task, slot=run.slot, status="empty", note=note))
+        settle(device)
+
+    issue, pull = offer_one_change(device)
+    forge.report_check(pull.head, "unit", "failure", log="no route to host")
+    settle(device)
+    change_nothing()
+    (comment,) = list_comments(forge, pull.number)
+    assert "lost its network" in comment
+    assert "@owner" not in comment
+    forge.unlabel_issue(pull.number, "needs-human")
+    settle(device)
+    assert ["no route" in entry.log for entry in read_feedback(device)] == [True, True]
+    change_nothing()
+    assert get_only_pull(forge).labels == ("needs-human",)
+    forge.report_check(pull.head, "unit", "success")
+    settle(device)
+    assert (get_only_pull(forge).labels, device.get_scheduled(issue).state) == ((), "done")
