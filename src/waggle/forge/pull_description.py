@@ -36,7 +36,7 @@ Findings = Sequence[tuple[QueuedCandidate, RankingFinding]]
 EVIDENCE_CHARS_MAX = 40_000
 """The evidence is cut off here, because GitHub refuses a text of more than 65,536 characters."""
 _FEEDBACK_HINT = (
-    "An AI agent wrote this, run by waggle. To have it revised, request changes in a review, or "
+    "An AI agent made this change. To have it revised, request changes in a review, or "
     "write `/waggle` and what you want in a comment."
 )
 _KEPT_NOTICE = (

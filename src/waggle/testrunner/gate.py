@@ -128,6 +128,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         already_failing=keep_safe(verdict.already_failing),
         flaky_tests=keep_safe(verdict.flaky_tests),
         caveats=keep_safe(verdict.caveats),
+        commands=keep_safe(verdict.commands),
         edited_tests=keep_safe(verdict.edited_tests),
         added_packages=keep_safe(verdict.added_packages),
         stray_files=keep_safe(verdict.stray_files),

@@ -180,6 +180,7 @@ def test_a_candidate_that_needs_review_goes_only_to_a_branch_and_its_text_stays_
     markup = "<img src=x> ![a](b) @team"
     queue_project.task(f"open('a.txt', 'w').write('x') # {markup}")
     (row,) = queue_project.work(*TEST).result["branch"]["results"]
+    assert row["verdict"]["commands"] == [TEST[1]]
     verdict = Verdict(kind="needs_review", reason=markup, changed_expectations=("test_old",))
     with queue_project.space() as space:
         record = VerdictRecord(candidate=row["result"], verdict=verdict)

@@ -138,7 +138,8 @@ def describe_evidence(candidate: QueuedCandidate, finding: RankingFinding) -> It
 def _describe_verdict(verdict: Verdict) -> Iterator[str]:
     commands = " and ".join(map(format_code_span, verdict.commands))
     if commands and not verdict.is_untested:
-        yield f"waggle ran {commands} on this change."
+        is_clean = verdict.kind in {"verified", "unverified", "no_code_change"}
+        yield f"waggle ran {commands}{' and found no new failure' if is_clean else ''}."
     if verdict.proving_tests:
         outcome = "Does not build" if verdict.proves_only_build else "Fails"
         tests = _format_names(verdict.proving_tests)
@@ -159,7 +160,7 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
         ("It adds files that may be leftovers", verdict.stray_files),
     ):
         yield from [f"{sentence}: {_format_names(names)}."] if names else ()
-    yield from (f"Not tested: {escape_markdown(caveat)}." for caveat in verdict.caveats)
+    yield from (f"Limit of these tests: {escape_markdown(caveat)}." for caveat in verdict.caveats)
 
 
 def _format_names(names: Sequence[str]) -> str:
@@ -205,9 +206,10 @@ def _summarize_candidate(space: LocalSpace, candidate: QueuedCandidate) -> str:
     verdict = candidate.verdict
     notes = (
         format_verdict_label(verdict) if verdict else "no verdict",
-        verdict and verdict.approved_by and f"approved by {verdict.approved_by}",
-        "replaced by a revision" if candidate.is_superseded else candidate.rejected and "rejected",
-        candidate.awaits_review and "still awaiting review",
+        f"approved by {verdict.approved_by}" if verdict and verdict.approved_by else "",
+        "replaced by a revision" if candidate.is_superseded else "",
+        "rejected" if candidate.rejected else "",
+        "still awaiting review" if candidate.awaits_review else "",
     )
     author = format_writer(candidate.author, space.replica)
     return f"candidate {shorten_id(candidate.id)} by {author}: {', '.join(filter(None, notes))}"
