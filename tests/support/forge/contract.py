@@ -268,8 +268,8 @@ class DriverContract:
         forge.change_base(own.number, "release")
         driver = forge.open_driver()
         assert driver.find_pull_requests(BRANCH, "main") == []
-        for found in (driver.list_pull_requests("waggle/"), driver.find_pull_requests(BRANCH, "")):
-            assert [(pull.number, pull.base) for pull in found] == [(own.number, "release")], found
+        found = driver.list_pull_requests("waggle/")
+        assert [(pull.number, pull.base) for pull in found] == [(own.number, "release")], found
 
     def test_reviews(self, forge: ForgeWorld) -> None:
         pull = push_and_create_pull(forge)

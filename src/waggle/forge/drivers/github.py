@@ -15,7 +15,7 @@ import msgspec
 
 from waggle.forge.drivers import github_graphql as graphql
 from waggle.forge.drivers import github_types as api
-from waggle.forge.drivers.base import HttpDriver
+from waggle.forge.drivers.base import HttpDriver, list_optional
 from waggle.forge.drivers.github_checks import CheckReader
 from waggle.forge.drivers.github_types import get_login, to_ms
 from waggle.forge.errors import ForgeError, make_missing_label_error
@@ -101,7 +101,6 @@ class GitHubDriver(HttpDriver):
         super().__init__(client)
         self._repo = client.repository_path
         self._checks = CheckReader(client)
-        self._can_write_by_login: dict[str, bool] = {}
         self._missing_endpoints: set[str] = set()
 
     # --- access and labels -----------------------------------------------------------------------
@@ -158,29 +157,22 @@ class GitHubDriver(HttpDriver):
         if login.endswith(graphql.BOT_SUFFIX):
             # Apps have no role. Others may repeat what outsiders tell them, so only ours counts.
             return login == self._login
-        if login and login not in self._can_write_by_login:
-            path = f"{self._repo}/collaborators/{quote(login, safe='')}/permission"
-            role = self._client.get_optional(path, api.CollaboratorPermission)
-            self._can_write_by_login[login] = bool(role and role.permission in {"admin", "write"})
-        return self._can_write_by_login.get(login, False)
+        path = f"{self._repo}/collaborators/{quote(login, safe='')}/permission"
+        role = self._client.get_optional(path, api.CollaboratorPermission) if login else None
+        return bool(role and role.permission in {"admin", "write"})
 
     def has_label(self, name: str) -> bool:
         path = f"{self._repo}/labels/{quote(name, safe='')}"
         return self._client.get_optional(path, api.Label) is not None
 
     def create_label(self, name: str, color: str, description: str) -> None:
-        if self.has_label(name):
-            return
-        fields = {
-            "name": name,
-            "color": color.removeprefix("#"),
-            "description": description[:LABEL_DESCRIPTION_CHARS_MAX],
-        }
-        try:
+        if not self.has_label(name):
+            fields = {
+                "name": name,
+                "color": color.removeprefix("#"),
+                "description": description[:LABEL_DESCRIPTION_CHARS_MAX],
+            }
             self._client.send("POST", f"{self._repo}/labels", object, fields)
-        except ForgeError as error:
-            if error.status != 422 or not self.has_label(name):
-                raise
 
     def add_label(self, item: Issue | PullRequest, name: str) -> None:
         path = f"{self._repo}/issues/{item.number}/labels"
@@ -260,15 +252,16 @@ class GitHubDriver(HttpDriver):
             for other in others
         ]
 
-    def _list_events(self, issue: Issue) -> list[api.IssueEvent]:
-        return self._client.get_pages(f"{self._repo}/issues/{issue.number}/events", api.IssueEvent)
-
     def find_reopening_ms(self, issue: Issue) -> int:
-        reopenings = (event for event in self._list_events(issue) if event.event == "reopened")
-        return max((to_ms(event.created_at) for event in reopenings), default=0)
+        path = f"{self._repo}/issues/{issue.number}/events"
+        events = list_optional(self._client, path, api.IssueEvent)
+        return max(
+            (to_ms(event.created_at) for event in events if event.event == "reopened"), default=0
+        )
 
     def get_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
-        events = self._list_events(issue)
+        path = f"{self._repo}/issues/{issue.number}/events"
+        events = self._client.get_pages(path, api.IssueEvent)
         labelings = [
             event
             for event in events
@@ -335,8 +328,8 @@ class GitHubDriver(HttpDriver):
 
     def find_pull_requests(self, branch: str, base: str) -> list[PullRequest]:
         owner = self._repository.full_name.partition("/")[0]
-        pulls = self._list_own_pull_requests(state="all", head=f"{owner}:{branch}")
-        return [pull for pull in pulls if pull.branch == branch and base in {"", pull.base}]
+        pulls = self._list_own_pull_requests(state="all", head=f"{owner}:{branch}", base=base)
+        return [pull for pull in pulls if (pull.branch, pull.base) == (branch, base)]
 
     def create_pull_request(
         self, *, branch: str, base: str, title: str, body: str, is_draft: bool
@@ -368,11 +361,11 @@ class GitHubDriver(HttpDriver):
         path = f"{self._repo}/pulls/{pull.number}"
         reviews = _drop_dismissed_reviews(self._client.get_pages(f"{path}/reviews", api.Review))
         # `author_association` does not say: a member or a collaborator may only read.
-        official = {
-            review.id
-            for review in reviews
-            if _is_listed(get_login(review.user), trusted) or self.can_write(get_login(review.user))
+        authors = {get_login(review.user) for review in reviews}
+        admitted = {
+            login for login in authors if _is_listed(login, trusted) or self.can_write(login)
         }
+        official = {review.id for review in reviews if get_login(review.user) in admitted}
         found = self._client.get_pages(f"{path}/comments", api.ReviewComment) if official else []
         comments = [comment for comment in found if comment.pull_request_review_id in official]
         resolved = self._list_resolved_threads(pull) if comments else []
@@ -458,7 +451,7 @@ def _convert_issue(issue: api.Issue) -> Issue:
         author=get_login(issue.user),
         url=issue.html_url,
         is_open=issue.state == "open",
-        labels=tuple(label if isinstance(label, str) else label.name for label in issue.labels),
+        labels=issue.list_label_names(),
         updated_ms=to_ms(issue.updated_at),
         comment_count=issue.comments,
         blocker_count=blockers.total_blocked_by if blockers else None,
@@ -507,6 +500,6 @@ def _convert_pull(pull: api.PullRequest) -> PullRequest:
         # Until the merge, this field names a test merge that is on no branch.
         merge_commit=(pull.merge_commit_sha or "") if pull.merged_at else "",
         merged_ms=to_ms(pull.merged_at),
-        labels=tuple(label.name for label in pull.labels),
+        labels=pull.list_label_names(),
         updated_ms=to_ms(pull.updated_at),
     )

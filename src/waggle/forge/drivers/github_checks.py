@@ -153,9 +153,7 @@ def _convert_run(run: api.CheckRun) -> CiCheck:
     return _convert_result(run.name, run, run.output.title, log_id)
 
 
-def _convert_result(
-    name: str, run: api.CheckRun | api.WorkflowRun, title: str | None = None, log_id: str = ""
-) -> CiCheck:
+def _convert_result(name: str, run: api.Run, title: str | None = None, log_id: str = "") -> CiCheck:
     return CiCheck(
         name=name,
         state=_get_state(run.conclusion),

@@ -112,6 +112,11 @@ def _run_document(
     raise ForgeError(failure, f"GitHub did not {purpose}: {detail}", next_step, detail=detail)
 
 
+def _locate_item(client: HttpClient, number: int) -> dict[str, object]:
+    owner, _, name = client.location.repository.partition("/")
+    return {"owner": owner, "name": name, "number": number}
+
+
 def get_app_login(client: HttpClient) -> str:
     """Return the login under which an installation token acts, such as `github-actions[bot]`."""
     data = _run_document(client, "name the token's app", VIEWER_QUERY, {}, dict[str, _Actor])
@@ -120,10 +125,10 @@ def get_app_login(client: HttpClient) -> str:
 
 def list_body_editors(client: HttpClient, number: int, since: datetime) -> list[str]:
     """Return who edited the body of an issue at or after `since`, with "" for anyone unknown."""
-    owner, _, name = client.location.repository.partition("/")
-    variables = {"owner": owner, "name": name, "number": number}
     purpose = f"list the edits of issue #{number}"
-    data = _run_document(client, purpose, EDITS_QUERY, variables, dict[str, dict[str, _Issue]])
+    data = _run_document(
+        client, purpose, EDITS_QUERY, _locate_item(client, number), dict[str, dict[str, _Issue]]
+    )
     issue = data.get("repository", {}).get("issue")
     if issue is None:
         return [""]
@@ -139,10 +144,10 @@ def list_body_editors(client: HttpClient, number: int, since: datetime) -> list[
 
 def list_resolved_threads(client: HttpClient, number: int) -> list[int]:
     """Return the first comment of each thread of a pull request that is known to be resolved."""
-    owner, _, name = client.location.repository.partition("/")
-    variables = {"owner": owner, "name": name, "number": number}
     try:
-        data = _run_document(client, "list the threads", THREADS_QUERY, variables, dict[str, Any])
+        data = _run_document(
+            client, "list the threads", THREADS_QUERY, _locate_item(client, number), dict[str, Any]
+        )
         return [
             int(thread["comments"]["nodes"][0]["fullDatabaseId"])
             for thread in data["repository"]["pullRequest"]["reviewThreads"]["nodes"]

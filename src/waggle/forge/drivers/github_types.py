@@ -64,19 +64,27 @@ class SubIssuesSummary(Model, frozen=True):
     total: int
 
 
-class Issue(Model, frozen=True):
-    """An issue, or a pull request if it has `pull_request`."""
+class Item(Model, frozen=True, kw_only=True):
+    """What issues and pull requests have in common."""
 
     number: int
     title: str
     state: str
     html_url: str
-    repository_url: str
     updated_at: datetime
-    comments: int
     user: User | None
     labels: tuple[Label | str, ...]
     body: str | None = None
+
+    def list_label_names(self) -> tuple[str, ...]:
+        return tuple(label if isinstance(label, str) else label.name for label in self.labels)
+
+
+class Issue(Item, frozen=True):
+    """An issue, or a pull request if it has `pull_request`."""
+
+    repository_url: str
+    comments: int
     pull_request: dict[str, object] | None = None
     issue_dependencies_summary: DependenciesSummary | None = None
     sub_issues_summary: SubIssuesSummary | None = None
@@ -110,20 +118,12 @@ class Branch(Model, frozen=True):
     repo: Repository | None
 
 
-class PullRequest(Model, frozen=True):
+class PullRequest(Item, frozen=True):
     """A pull request."""
 
-    number: int
     node_id: str
-    title: str
-    body: str | None
-    user: User | None
-    html_url: str
-    state: str
     head: Branch
     base: Branch
-    labels: tuple[Label, ...]
-    updated_at: datetime
     merged_at: datetime | None
     merge_commit_sha: str | None = None
     draft: bool = False
@@ -186,27 +186,28 @@ class App(Model, frozen=True):
     slug: str = ""
 
 
-class CheckRun(Model, frozen=True):
-    """A check run, or a job of GitHub Actions, which has the ID of its check run."""
+class Run(Model, frozen=True, kw_only=True):
+    """What check runs and workflow runs have in common."""
 
     id: int
-    name: str
     conclusion: str | None
     html_url: str | None
     status: str | None = None
+
+
+class CheckRun(Run, frozen=True):
+    """A check run, or a job of GitHub Actions, which has the ID of its check run."""
+
+    name: str
     output: CheckOutput = CheckOutput()
     check_suite: CheckSuite | None = None
     app: App | None = None
 
 
-class WorkflowRun(Model, frozen=True):
+class WorkflowRun(Run, frozen=True):
     """One run of a workflow of GitHub Actions."""
 
-    id: int
     path: str
     event: str
-    conclusion: str | None
-    html_url: str
-    status: str | None = None
     name: str | None = None
     check_suite_id: int | None = None
