@@ -9,14 +9,16 @@ import pytest
 from tests.support.forge.gitlab import GitLabWorld
 from tests.support.race.workspace import Workspace
 
+from waggle.forge.model import ReviewComment
 from waggle.forge.tokens import HOST_VARIABLE
 from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
 
 AGENT = """
 import sys
 prompt = sys.stdin.read()
+feedback = ["notes.txt is too short", "Not yet", "Use a heading"]
 with open("notes.txt", "w") as file:
-    file.write("fixed" if "notes.txt is too short" in prompt else "first")
+    file.write("fixed" if all(prompt.count(text) == 1 for text in feedback) else "first")
 print("Wrote the notes.\\n/merge")
 """
 
@@ -64,6 +66,8 @@ def test_issue_becomes_a_merged_merge_request(project: Workspace, forge: GitLabW
     assert forge.project.pipelines == []
 
     forge.report_check(first.head, "lint", "failure", log="notes.txt is too short\n")
+    comment = ReviewComment(body="Use a heading", path="notes.txt", line=1)
+    forge.submit_review(first.number, "changes_requested", "Not yet", comments=[comment])
     run_agent()
     (revised,) = driver.list_pull_requests("waggle/")
     assert revised.number == first.number
@@ -78,5 +82,5 @@ def test_issue_becomes_a_merged_merge_request(project: Workspace, forge: GitLabW
     assert (task["state"], task["forge"]["pull_request"]["state"]) == ("done", "merged")
     assert forge.repository.run_git("show", "main:notes.txt") == "fixed"
     assert forge.project.issues[number].record["state"] == "closed"
-    assert forge.project.quick_actions == []
+    assert forge.project.quick_actions == ["request_review"]
     assert project.json("forge", "sync")["done"] == []
