@@ -15,6 +15,7 @@ from waggle.commands.operation import opt
 from waggle.errors import WaggleError
 from waggle.sandbox import backend
 from waggle.sandbox.backend import SandboxChoice
+from waggle.sandbox.forge_tokens import list_token_paths
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import Services
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
@@ -139,8 +140,8 @@ def load_services(context: Context, policy_commit: str | None) -> Services | Non
 
 
 def _list_secret_files(context: Context) -> list[str]:
-    """Return the paths of the operator's key and of the file that holds an invitation."""
-    paths = [operator_key.get_key_path(context.environ)]
+    """Return the paths of the operator's key, and of the files with an invitation or a token."""
+    paths = [operator_key.get_key_path(context.environ), *list_token_paths(context.environ)]
     if path := invitation_secret.get_variable(context.environ, invitation_secret.FILE_VARIABLE):
         # Kubernetes mounts a secret as a symbolic link.
         paths.append(os.path.realpath(os.path.join(context.cwd, path)))

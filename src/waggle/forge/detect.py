@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
+from collections.abc import Mapping
 from contextlib import closing
-from urllib.parse import unquote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 import httpx
 
@@ -15,8 +17,10 @@ from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeLocation
 from waggle.forge.traits import ForgeTraits, load_traits
 from waggle.utils.model import Model
+from waggle.utils.process import run_process
 from waggle.utils.text import sanitize_line
 
+SSH_TIMEOUT_S = 10
 _ALL_TRAITS = {traits.kind: traits for traits in map(load_traits, reversed([*FORGES]))}
 """One for each API, in the order in which a server is probed."""
 _WEB_HOSTS = dict(item for traits in _ALL_TRAITS.values() for item in traits.hosts.items())
@@ -61,6 +65,27 @@ def parse_remote_url(remote_url: str) -> RemoteAddress | None:
     return RemoteAddress(host=host, origin=origin, segments=segments, is_http=is_http)
 
 
+def resolve_remote_url(
+    remote_url: str, environ: Mapping[str, str], forge_url: str = ""
+) -> RemoteAddress | None:
+    """Return the parts of a URL, with an SSH alias replaced by the host that ssh connects to.
+
+    The host of a public forge or of `forge_url` is no alias, even if ssh reaches it by a tunnel.
+    """
+    remote, home = parse_remote_url(remote_url), parse_remote_url(forge_url)
+    if not remote or remote.is_http or remote.host in {*_WEB_HOSTS, home.host if home else ""}:
+        return remote
+    # ssh matches the name as it is spelled, and git runs GIT_SSH_COMMAND with -G too.
+    alias = re.findall(rf"(?i)(?<![^@/\[]){re.escape(remote.host)}(?=[]:/]|$)", remote_url)[:1]
+    argv = ["/bin/sh", "-c", f'{environ.get("GIT_SSH_COMMAND") or "ssh"} -G -- "$@"', "ssh", *alias]
+    result = run_process(argv, cwd=os.sep, environ=environ, timeout_s=SSH_TIMEOUT_S)
+    found = re.search(r"(?m)^hostname ([\w.-]+)$", result.stdout.decode(errors="replace"))
+    # A certificate is for the domain name, not for the IP address that ssh uses in its place.
+    if not found or ("." in remote.host and found[1].replace(".", "").isdecimal()):
+        return remote
+    return parse_remote_url(f"ssh://{found[1]}/{quote('/'.join(remote.segments))}")
+
+
 def detect_forge(
     remote_url: str,
     options: HttpOptions,
@@ -72,7 +97,7 @@ def detect_forge(
 
     A self-hosted forge of unknown kind is recognized by its version endpoint, without a token.
     """
-    remote = parse_remote_url(remote_url)
+    remote = resolve_remote_url(remote_url, options.environ, url)
     home = parse_remote_url(url) if url else None
     if url and not (home and home.is_http):
         raise WaggleError(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import cast
 from urllib.parse import urlsplit
 
-from waggle.forge.detect import parse_remote_url
+from waggle.forge.detect import resolve_remote_url
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, HttpOptions
@@ -20,7 +20,7 @@ def open_driver(location: ForgeLocation, remote_url: str, options: HttpOptions) 
 
     `remote_url` is the user's own setting, so it decides where the token may go.
     """
-    remote = parse_remote_url(remote_url)
+    remote = resolve_remote_url(remote_url, options.environ, location.url)
     if location.url.startswith("http://"):
         chosen = (remote.origin if remote else "", options.environ.get(HOST_VARIABLE, ""))
         _require_chosen_plain_http(location, chosen)

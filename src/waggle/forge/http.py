@@ -1,6 +1,7 @@
 """The HTTP client that the drivers share: pagination, caching, rate limits and errors.
 
-No request is retried. The next round is the retry, and it looks before it writes.
+A request is repeated only with a renewed token. Otherwise the next round is the retry, and it looks
+before it writes.
 """
 
 from __future__ import annotations
@@ -248,6 +249,7 @@ class HttpClient:
         etag: str = "",
         is_write: bool = False,
         tail_bytes: int = 0,
+        may_renew: bool = True,
     ) -> Response:
         """Send a request, follow its redirects, and raise unless it succeeds."""
         request = f"{method} {path}"
@@ -270,6 +272,11 @@ class HttpClient:
                         self.location, request, self.clean_text(str(error)),
                         may_have_written=is_write and error.was_sent,
                     ) from None  # fmt: skip
+                if response.status == 401 and may_renew and self._token.renew():
+                    return self._request(
+                        method, path, params, body=body, etag=etag, is_write=is_write,
+                        tail_bytes=tail_bytes, may_renew=False,
+                    )  # fmt: skip
                 self._check_response(method, path, response, is_write=is_write)
             else:
                 response = self._download_from_other_host(request, url, tail_bytes)

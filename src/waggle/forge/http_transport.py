@@ -47,7 +47,7 @@ class TransportError(Exception):
 
 
 def apply_git_settings(git: Git, remote_url: str, environ: Mapping[str, str]) -> dict[str, str]:
-    """Return `environ` with the proxy and the certificates that git is set to use for a remote.
+    """Return `environ` with the proxy, certificates and ssh command that git uses for a remote.
 
     A remote that uses SSH gets the settings that apply to every URL.
     """
@@ -63,6 +63,8 @@ def apply_git_settings(git: Git, remote_url: str, environ: Mapping[str, str]) ->
     for name, variable in (("sslCAInfo", "GIT_SSL_CAINFO"), ("sslCAPath", "GIT_SSL_CAPATH")):
         if path := read_setting(name, "--type=path"):
             merged.setdefault(variable, path)
+    if not is_http and (ssh := git.run_text("config", "core.sshCommand", ok_statuses=(0, 1))):
+        merged.setdefault("GIT_SSH_COMMAND", ssh)
     if (proxy := read_setting("proxy")) is not None:  # an empty value turns the proxy off
         merged = {name: value for name, value in merged.items() if name.lower() not in _PROXY_NAMES}
         merged["all_proxy"] = proxy

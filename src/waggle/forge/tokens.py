@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache, partial
 from urllib.parse import urlsplit
 
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import ForgeLocation
-from waggle.sandbox.forge_tokens import OWN_TOKEN_VARIABLE, TOKEN_VARIABLES
+from waggle.sandbox.forge_tokens import (
+    COMMAND_VARIABLE,
+    FILE_VARIABLE,
+    OWN_TOKEN_VARIABLE,
+    TOKEN_VARIABLES,
+)
 from waggle.utils.process import run_process
 
 TOKEN_VARIABLE = OWN_TOKEN_VARIABLE
@@ -22,9 +28,15 @@ _FRAGMENT_CHARS_MIN = 12
 class Token:
     """A secret and the place where it was found. Printing it shows only the place."""
 
-    __slots__ = ("secret", "source")
+    __slots__ = ("_reload", "secret", "source")
 
-    def __init__(self, secret: str, source: str = TOKEN_VARIABLE) -> None:
+    def __init__(
+        self,
+        secret: str,
+        source: str = TOKEN_VARIABLE,
+        reload: Callable[[], Token | None] = lambda: None,
+    ) -> None:
+        self._reload = reload
         self.secret = secret.strip()
         self.source = source
         if not self.secret or not all("!" <= char <= "~" for char in self.secret):
@@ -37,6 +49,12 @@ class Token:
 
     def __repr__(self) -> str:
         return f"<token from {self.source}>"
+
+    def renew(self) -> bool:
+        """Read the secret from its source again, and return whether it has changed."""
+        rejected = self.secret
+        self.secret = (self._reload() or self).secret
+        return self.secret != rejected
 
     def redact(self, text: str) -> str:
         """Return `text` without the secret, and without its start or end if a cut left those."""
@@ -63,24 +81,55 @@ def read_host(environ: Mapping[str, str], *names: str, default: str) -> str:
 def list_token_variables(location: ForgeLocation, environ: Mapping[str, str]) -> list[str]:
     """Return the variables whose token is meant for `location`, in order of precedence."""
     host = _parse_host(location.url)
-    own = (
-        [TOKEN_VARIABLE] if host == read_host(environ, HOST_VARIABLE, default=location.url) else []
-    )
+    is_meant = host == read_host(environ, HOST_VARIABLE, default=location.url)
+    own = [TOKEN_VARIABLE, FILE_VARIABLE, COMMAND_VARIABLE] if is_meant else []
     return [*own, *location.traits.list_token_variables(host, environ)]
 
 
-def _ask_forge_cli(location: ForgeLocation, environ: Mapping[str, str]) -> Token | None:
+def _read_output(argv: Sequence[str], environ: Mapping[str, str]) -> str:
+    """Return what a program prints, or "" if it fails."""
+    try:
+        # Outside the repository, a relative path cannot lead to a file that others can change.
+        result = run_process(argv, cwd=os.sep, environ=environ, timeout_s=CLI_TIMEOUT_S)
+    except OSError:
+        return ""  # the program is not installed
+    return result.stdout.decode(errors="replace").strip() if result.status == 0 else ""
+
+
+def _ask_forge_cli(
+    location: ForgeLocation, environ: Mapping[str, str], *, refresh: bool = False
+) -> Token | None:
     """Return the token that the forge's own program has stored for the host, if any."""
-    argv = [*location.traits.token_command.split(), urlsplit(location.url).netloc]
+    traits, host = location.traits, urlsplit(location.url).netloc
     # The program would print a token from the environment, whichever host it is meant for.
     hidden = {*TOKEN_VARIABLES, "OAUTH_TOKEN"}
     cli_environ = {name: value for name, value in environ.items() if name not in hidden}
-    try:
-        result = run_process(argv, cwd=os.sep, environ=cli_environ, timeout_s=CLI_TIMEOUT_S)
-    except OSError:
-        return None  # the program is not installed
-    secret = result.stdout.decode(errors="replace").strip()
-    return Token(secret, f"`{argv[0]}`") if result.status == 0 and secret else None
+    if refresh and traits.refresh_command:
+        _read_output([*traits.refresh_command.split(), host], cli_environ)
+    argv = [*traits.token_command.split(), host]
+    secret = _read_output(argv, cli_environ)
+    reload = partial(_ask_forge_cli, location, environ, refresh=True)
+    return Token(secret, f"`{argv[0]}`", reload) if secret else None
+
+
+def _load_token(name: str, environ: Mapping[str, str]) -> Token:
+    """Return the token from the file or the command in the variable `name`."""
+    program = ("cat", "--") if name == FILE_VARIABLE else ("/bin/sh", "-c")
+    if secret := _read_output([*program, environ[name]], environ):
+        return Token(secret, name, partial(_load_token, name, environ))
+    # The command's output is not shown, because it may contain a key.
+    raise ForgeError(
+        "no_token",
+        f"got no token from {name}, so nothing more was sent to the forge",
+        f'Check that `cd / && {" ".join(program)} "${name}"` prints the token and succeeds within '
+        f"{CLI_TIMEOUT_S} seconds.",
+    )
+
+
+@cache
+def _load_command_token(variables: frozenset[tuple[str, str]]) -> Token:
+    """Run the command once per process, because each new token starts with an empty HTTP cache."""
+    return _load_token(COMMAND_VARIABLE, dict(variables))
 
 
 def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host: str) -> Token:
@@ -91,10 +140,12 @@ def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host:
     """
     host = _parse_host(location.url)
     is_confirmed = host in {remote_host.lower(), _parse_host(environ.get(HOST_VARIABLE, ""))}
-    if is_confirmed:
-        for name in list_token_variables(location, environ):
-            if environ.get(name, "").strip():
-                return Token(environ[name], name)
+    names = list_token_variables(location, environ) if is_confirmed else []
+    name = next((name for name in names if environ.get(name, "").strip()), None)
+    if name == COMMAND_VARIABLE:
+        return _load_command_token(frozenset(environ.items()))
+    if name is not None:
+        return _load_token(name, environ) if name == FILE_VARIABLE else Token(environ[name], name)
     traits = location.traits
     may_ask_cli = is_confirmed or not traits.has_default_token or host in traits.hosts.values()
     if traits.token_command and may_ask_cli and (token := _ask_forge_cli(location, environ)):

@@ -43,6 +43,8 @@ class ForgeTraits(Struct, frozen=True, kw_only=True):
     """Variables with a token that does not suffice, each with the reason."""
     token_command: str = ""
     """Prints the token that the forge's own program has stored. The host is appended."""
+    refresh_command: str = ""
+    """Makes that program renew an expired token. The host is appended."""
     login_command: str = ""
     """Stores such a token. The host is appended."""
     has_default_token: bool = False

@@ -9,6 +9,8 @@ from waggle.catalog.forges import FORGES
 from waggle.secretscan.local_values import SECRET_CHARS_MIN
 
 OWN_TOKEN_VARIABLE = "WAGGLE_FORGE_TOKEN"  # noqa: S105 - the name of a variable
+FILE_VARIABLE = f"{OWN_TOKEN_VARIABLE}_FILE"
+COMMAND_VARIABLE = f"{OWN_TOKEN_VARIABLE}_COMMAND"
 TOKEN_VARIABLES = frozenset({OWN_TOKEN_VARIABLE}).union(
     *(forge.token_variables for forge in FORGES.values())
 )
@@ -26,7 +28,8 @@ def list_token_values(environ: Mapping[str, str]) -> set[str]:
 def remove_tokens(variables: Mapping[str, str], environ: Mapping[str, str]) -> dict[str, str]:
     """Return `variables` without the forge tokens of `environ`, under any name."""
     tokens = list_token_values(environ)
-    kept = {name: value for name, value in variables.items() if name not in TOKEN_VARIABLES}
+    withheld = {*TOKEN_VARIABLES, FILE_VARIABLE, COMMAND_VARIABLE}
+    kept = {name: value for name, value in variables.items() if name not in withheld}
     # git refuses to run if one of its numbered settings is missing, so those are only masked.
     for token in tokens:
         kept = {
@@ -35,6 +38,21 @@ def remove_tokens(variables: Mapping[str, str], environ: Mapping[str, str]) -> d
             if token not in value or name.startswith("GIT_CONFIG_")
         }
     return kept
+
+
+def list_token_paths(environ: Mapping[str, str]) -> list[str]:
+    """Return the path that hides the token's file, if the user has named one.
+
+    That is its directory if it holds nothing else, or is a Kubernetes secret. A file that replaces
+    the hidden one is then hidden too.
+    """
+    path = os.path.join(os.sep, environ.get(FILE_VARIABLE, ""))
+    directory = os.path.dirname(path)
+    names = (
+        os.listdir(directory) if os.path.isdir(directory) and os.access(directory, os.R_OK) else []
+    )
+    is_dedicated = len(names) == 1 or "..data" in names
+    return [os.path.realpath(directory if is_dedicated else path)] if path != os.sep else []
 
 
 def list_login_dirs(home: str, environ: Mapping[str, str]) -> list[str]:

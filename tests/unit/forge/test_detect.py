@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
+
 import pytest
+from msgspec.structs import replace
 from tests.support.forge.scripted import Reply, run_scripted_server
 
 from waggle.catalog.forges import ForgeKind
 from waggle.errors import WaggleError
 from waggle.forge.detect import detect_forge
+from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpOptions
 from waggle.forge.http_transport import HttpTransport
 from waggle.forge.model import ForgeLocation
@@ -100,3 +105,31 @@ def test_another_kind_of_server_is_not_taken_for_a_forge(reply: Reply, code: str
         with pytest.raises(WaggleError) as caught:
             detect_forge(f"{server.url}/o/r", OPTIONS)
     assert (caught.value.code, "[forge]" in caught.value.next_step) == (code, True)
+
+
+@pytest.mark.parametrize(
+    ("remote", "url", "expected"),
+    [
+        ("git@Work:o/r.git", "", "https://git.example.com"),
+        ("ssh://git@github.com-me:22/o/r", "", "https://github.com"),
+        ("git@github.com:o/r", "", "https://github.com"),
+        ("git@lan.example.com:o/r", "", "https://lan.example.com"),
+        ("git@other.example.com:o/r", "", "https://other.example.com"),
+        ("git@Work:o/r.git", "https://git.example.com", "https://git.example.com"),
+        ("git@web.example.com:o/r", "https://web.example.com", "https://web.example.com"),
+    ],
+)
+def test_an_ssh_alias_leads_to_its_host_which_gets_the_token(
+    tmp_path: Path, remote: str, url: str, expected: str
+) -> None:
+    hosts = {
+        "Work": "git.example.com", "github.com-me": "ssh.github.com", "github.com": "localhost",
+        "lan.example.com": "192.0.2.1", "web.example.com": "ssh.example.com",
+    }  # fmt: skip
+    config = tmp_path / "config"
+    config.write_text("".join(f"Host {alias}\nHostName {host}\n" for alias, host in hosts.items()))
+    environ = {"PATH": os.environ["PATH"], "GIT_SSH_COMMAND": f"ssh -F '{config}'"}
+    options = replace(OPTIONS, environ={**environ, "WAGGLE_FORGE_TOKEN": "abc123"})
+    location = detect_forge(remote, options, "github", url)
+    assert (location.url, location.repository) == (expected, "o/r")
+    open_driver(location, remote, options).close()

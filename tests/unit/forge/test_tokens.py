@@ -1,18 +1,26 @@
-"""Where a token comes from, and which host may get it. Nothing here opens a connection."""
+"""Where a token comes from, and which host may get it. Connections stay on loopback."""
 
 from __future__ import annotations
 
+import os
 from contextlib import closing
 from pathlib import Path
 
 import pytest
+from tests.support.forge.scripted import Reply, run_scripted_server
 
 from waggle.catalog.forges import ForgeKind
 from waggle.forge.errors import ForgeError
 from waggle.forge.factory import open_driver
-from waggle.forge.http import HttpOptions
+from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token, find_token
+from waggle.sandbox.forge_tokens import (
+    COMMAND_VARIABLE,
+    FILE_VARIABLE,
+    list_token_paths,
+    remove_tokens,
+)
 
 
 def locate(kind: ForgeKind, host: str) -> ForgeLocation:
@@ -34,6 +42,7 @@ def locate(kind: ForgeKind, host: str) -> ForgeLocation:
         ("gitlab", "h.test:8443", "h.test", "GITLAB_TOKEN GITLAB_HOST=h.test:8443", "GITLAB_TOKEN"),
         ("gitea", "h.test", "h.test", "GITEA_TOKEN= FORGEJO_TOKEN", "FORGEJO_TOKEN"),
         ("gitea", "other.test", "h.test", "WAGGLE_FORGE_TOKEN GITEA_TOKEN", None),
+        ("gitea", "other.test", "h.test", "WAGGLE_FORGE_TOKEN_COMMAND=pwd", None),
         ("gitea", "h.test", "alias", "GITEA_TOKEN WAGGLE_FORGE_HOST=h.test", "GITEA_TOKEN"),
         ("gitea", "h.test", "h.test", "WAGGLE_FORGE_TOKEN WAGGLE_FORGE_HOST=other.test", None),
     ],
@@ -100,3 +109,69 @@ def test_only_the_user_can_choose_plain_http(kind: ForgeKind) -> None:
         open_for("https://h.test/o/r")
     assert open_for("http://h.test/o/r") == location
     assert open_for("git@h.test:o/r", WAGGLE_FORGE_HOST="http://h.test") == location
+
+
+@pytest.mark.parametrize("source", [FILE_VARIABLE, COMMAND_VARIABLE, "glab"])
+def test_a_rejected_token_is_read_again_once(tmp_path: Path, source: str) -> None:
+    stored, issued = tmp_path / "stored", tmp_path / "issued"
+    # Like the real one, this glab stores a new token only when it contacts the forge.
+    script = f'case $1 in config) cat "{stored}";; auth) cp "{issued}" "{stored}";; esac'
+    (tmp_path / "glab").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "glab").chmod(0o755)
+    settings = {FILE_VARIABLE: str(issued), COMMAND_VARIABLE: f'cat "{issued}"', "glab": ""}
+    environ = {"PATH": f"{tmp_path}:{os.defpath}", source: settings[source]}
+    for path in (stored, issued):
+        path.write_text("first\n")
+    with run_scripted_server() as server:
+        location = ForgeLocation(kind="gitlab", url=server.url, repository="o/r")
+        options = HttpOptions(now_ms=lambda: 0, sleep_s=lambda _seconds: None)
+        token = find_token(location, environ, "127.0.0.1")
+        with closing(HttpClient(location, token, options)) as client:
+            issued.write_text("second\n")
+            server.expect(Reply(status=401), Reply(7))
+            assert client.send("POST", "/notes", int) == 7
+            sent = [headers["authorization"] for headers in server.request_headers]
+            assert sent == ["Bearer first", "Bearer second"]
+
+            server.expect(Reply(status=401), Reply(7))
+            with pytest.raises(ForgeError, match="rejected the token"):
+                client.get("/user", int)
+            assert len(server.requests) == 1
+
+
+def test_a_command_makes_one_token_for_all_rounds_and_one_for_each_rejection() -> None:
+    environ = {COMMAND_VARIABLE: "echo token-$$"}
+    with run_scripted_server() as server:
+        location = ForgeLocation(kind="gitea", url=server.url, repository="o/r")
+        tokens = [find_token(location, environ, "127.0.0.1") for _ in range(2)]
+        assert tokens[0].secret == tokens[1].secret
+        options = HttpOptions(now_ms=lambda: 0, sleep_s=lambda _seconds: None)
+        server.expect(*[Reply(status=401)] * 3)
+        with closing(HttpClient(location, tokens[0], options)) as client, pytest.raises(ForgeError):
+            client.get("/user", int)
+        sent = [headers["authorization"] for headers in server.request_headers]
+        assert sent[1:] == [f"Bearer {find_token(location, environ, '127.0.0.1').secret}"]
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [(FILE_VARIABLE, "token"), (COMMAND_VARIABLE, "echo abc123; exit 1")]
+)
+def test_a_source_that_fails_is_reported_and_not_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "token").write_text("abc123")
+    with pytest.raises(ForgeError, match=f"got no token from {name}") as caught:
+        find_token(locate("gitea", "h.test"), {name: value, "GITEA_TOKEN": "other"}, "h.test")
+    assert "abc123" not in caught.value.message + caught.value.next_step
+
+
+def test_sandboxes_get_neither_source_of_a_token(tmp_path: Path) -> None:
+    path = tmp_path / "secrets/token"
+    path.parent.mkdir()
+    path.touch()
+    environ = {FILE_VARIABLE: str(path), COMMAND_VARIABLE: "make-token"}
+    assert (remove_tokens(environ, environ), list_token_paths({})) == ({}, [])
+    assert list_token_paths(environ) == [str(path.parent)]
+    path.with_name("other").touch()
+    assert list_token_paths(environ) == [str(path)]
