@@ -1,8 +1,8 @@
 # A worker image. waggle is not on PyPI, so build it in the root of a waggle checkout:
 #
 #   docker build -f examples/fleet/Dockerfile -t waggle-worker .
-#   docker run --name worker --stop-timeout 30 -e PROJECT_URL -e GIT_TOKEN -e WAGGLE_INVITE \
-#     -e ANTHROPIC_API_KEY waggle-worker && docker rm worker
+#   docker run --name worker --stop-timeout 30 -e PROJECT_URL -e WAGGLE_FORGE_TOKEN \
+#     -e WAGGLE_INVITE -e ANTHROPIC_API_KEY waggle-worker && docker rm worker
 #
 # Keep a container that failed, which may have unpushed work. `docker start -a worker` resumes it.
 FROM node:22-bookworm-slim

@@ -1,5 +1,9 @@
 # Four workers every night. Save this as .github/workflows/waggle.yml in your project, and set the
 # secrets WAGGLE_INVITE and ANTHROPIC_API_KEY and the variable WAGGLE_SOURCE, the git URL of waggle.
+#
+# To work on issues, also set the secret WAGGLE_FORGE_TOKEN. Without it, workers use the job's own
+# token: you must then allow Actions to create pull requests in the repository's settings, and
+# approve the workflow runs of each pull request.
 name: waggle
 on:
   schedule:
@@ -7,6 +11,12 @@ on:
   workflow_dispatch:
 permissions:
   contents: write # workers push their logs and candidates under refs/waggle/
+  # The rest is for projects with [forge].
+  issues: write
+  pull-requests: write
+  statuses: write
+  checks: read
+  actions: read
 jobs:
   work:
     strategy:
@@ -16,7 +26,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 140
     env:
-      GIT_USER: x-access-token
+      GIT_USER_NAME: github-actions[bot]
+      GIT_USER_EMAIL: 41898282+github-actions[bot]@users.noreply.github.com
     steps:
       # Also install the tools that your project's tests need.
       - name: Install waggle and the agent
@@ -32,7 +43,7 @@ jobs:
         env:
           PROJECT_URL: ${{ github.server_url }}/${{ github.repository }}.git
           CLONE_DIR: ${{ runner.temp }}/project
-          GIT_TOKEN: ${{ github.token }}
+          WAGGLE_FORGE_TOKEN: ${{ secrets.WAGGLE_FORGE_TOKEN || github.token }}
           WAGGLE_INVITE: ${{ secrets.WAGGLE_INVITE }}
           WAGGLE_SANDBOX: container
           ANTHROPIC_API_KEY: ${{ secrets.ANTHROPIC_API_KEY }}
@@ -44,5 +55,5 @@ jobs:
         if: failure()
         working-directory: ${{ runner.temp }}/project
         env:
-          GIT_TOKEN: ${{ github.token }}
+          WAGGLE_FORGE_TOKEN: ${{ secrets.WAGGLE_FORGE_TOKEN || github.token }}
         run: timeout 15m sh -c 'until waggle sync --send; do test -d .git/waggle || exit; sleep 30; done'

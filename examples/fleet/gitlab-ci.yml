@@ -1,6 +1,10 @@
-# Four workers in a scheduled or manual pipeline, from the image that the Dockerfile builds. Add
-# this to your project's .gitlab-ci.yml, and set the masked variables WAGGLE_INVITE,
-# ANTHROPIC_API_KEY and GIT_TOKEN, an access token with the scope write_repository.
+# Four workers, from the image that the Dockerfile builds. Add this to your project's
+# .gitlab-ci.yml, and set the masked variables WAGGLE_INVITE, ANTHROPIC_API_KEY and GIT_TOKEN, an
+# access token with the Developer role and the scopes api and write_repository. Also mark them as
+# protected, or the pipelines of the agents' branches can read them.
+#
+# To start the workers, schedule or run a pipeline on the default branch with RUN_WAGGLE set to
+# "true". Set it on the schedule, not on the project, so that other pipelines start no paid agents.
 waggle:
   image:
     name: registry.example.com/waggle-worker:latest
@@ -8,10 +12,15 @@ waggle:
   parallel: 4
   timeout: 140m
   rules:
+    - if: $RUN_WAGGLE != "true" || $CI_COMMIT_BRANCH != $CI_DEFAULT_BRANCH
+      when: never
     - if: $CI_PIPELINE_SOURCE == "schedule" || $CI_PIPELINE_SOURCE == "web"
   variables:
     GIT_STRATEGY: none # waggle-worker makes its own clone, with the whole history
     PROJECT_URL: $CI_PROJECT_URL.git
+    WAGGLE_FORGE_TOKEN: $GIT_TOKEN
+    GIT_USER_NAME: waggle
+    GIT_USER_EMAIL: waggle@$CI_SERVER_HOST
     WAGGLE_SANDBOX: container
   script:
     - status=0

@@ -3,7 +3,7 @@
 #   kubectl create secret generic waggle --from-env-file=secrets.env
 #   kubectl create -f kubernetes-job.yaml
 #
-# secrets.env sets WAGGLE_INVITE, GIT_TOKEN and ANTHROPIC_API_KEY.
+# secrets.env sets WAGGLE_INVITE, WAGGLE_FORGE_TOKEN and ANTHROPIC_API_KEY.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -5,7 +5,8 @@
 #   sbatch slurm-array.sh --agent claude
 #
 # The nodes need waggle on PATH (`pipx install CHECKOUT`) and the right to push to PROJECT_URL. If
-# they deny user namespaces, run the job in a container and export WAGGLE_SANDBOX=container.
+# they deny user namespaces, run the job in a container and export WAGGLE_SANDBOX=container. To
+# work on issues, also export WAGGLE_FORGE_TOKEN.
 #
 #SBATCH --job-name=waggle
 #SBATCH --array=1-12%4
@@ -30,12 +31,16 @@ trap 'clean_up $?' EXIT
 # KillWait seconds. That must be more than 20; the default is 30. This shell waits for waggle.
 trap : TERM
 
-# Each worker gets an empty home on the node, so that workers share no files.
+# Each worker gets an empty home on the node, so that workers share no files, but keeps your name.
+name=$(git config user.name || echo waggle)
+email=$(git config user.email || echo waggle@localhost)
 export HOME=$scratch/home
 unset XDG_CACHE_HOME XDG_CONFIG_HOME XDG_DATA_HOME XDG_STATE_HOME
 mkdir "$HOME"
 
 git clone --quiet -- "$PROJECT_URL" "$scratch/project"
 cd "$scratch/project"
+git config user.name "$name"
+git config user.email "$email"
 [[ -z ${LOG_URL:-} ]] || waggle init --remote "$LOG_URL" # a separate remote for the logs
 waggle work --max-tasks 1 "$@"

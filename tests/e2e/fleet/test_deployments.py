@@ -115,6 +115,39 @@ def test_the_entry_script_gives_git_the_token_without_storing_it(tmp_path: Path)
     assert [line for line in output.splitlines() if "the-token" in line] == ["password=the-token"]
 
 
+@pytest.mark.parametrize("source", ["", "_FILE", "_COMMAND"])
+def test_git_gets_the_current_token_of_the_forge_for_its_host_only(
+    tmp_path: Path, source: str
+) -> None:
+    (token := tmp_path / "token").write_text("expired")
+    value = {"": "renewed", "_FILE": str(token), "_COMMAND": f"cat {token}"}[source]
+    git(tmp_path, "init", "-q", "--bare", "hub.git")
+    stand_in = tmp_path / "waggle"
+    stand_in.write_text(
+        f"#!/bin/sh\necho renewed > {token}\nfor host in git.invalid:8443 other.invalid; do\n"
+        "echo url=https://$host | git credential fill; done; cat .git/config\n"
+    )
+    stand_in.chmod(0o755)
+    variables = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "TMPDIR": str(tmp_path),
+        "PROJECT_URL": "https://git.invalid:8443/hub.git",
+        "GIT_CONFIG_COUNT": "1",
+        "GIT_CONFIG_KEY_0": f"url.{tmp_path}/.insteadOf",
+        "GIT_CONFIG_VALUE_0": "https://git.invalid:8443/",
+        "GIT_TERMINAL_PROMPT": "0",
+        f"WAGGLE_FORGE_TOKEN{source}": value,
+    }
+    output = subprocess.check_output([EXAMPLES / "worker.sh"], env=variables, text=True)
+    assert (output.count("renewed"), output.count("password=renewed")) == (1, 1)
+
+
+def test_only_pipelines_that_ask_for_it_start_the_gitlab_job() -> None:
+    guard = yaml.safe_load((EXAMPLES / "gitlab-ci.yml").read_text())["waggle"]["rules"][0]
+    assert guard["when"] == "never"
+    assert '$RUN_WAGGLE != "true"' in guard["if"].split(" || ")
+
+
 def run_with_stand_in(
     directory: Path, command: list[str | Path], body: str, **variables: str
 ) -> subprocess.CompletedProcess[str]:
