@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
@@ -233,8 +233,10 @@ class LocalSpace:
         local_secrets = self._local_secrets.get_variable_names_by_secret()
         for draft, item in zip(drafts, pending, strict=True):
             self._quarantine_if_secret(draft, item, local_secrets)
-            if not draft.with_past:
-                item.commits = self._filter_publishable_commits(draft.commits)
+            if draft.commits:
+                item.commits = self._filter_publishable_commits(
+                    draft.commits, draft.diff, with_past=draft.with_past
+                )
         return self.write(pending)
 
     def enroll(self, certificate: Body, by: Agent) -> None:
@@ -257,13 +259,31 @@ class LocalSpace:
                 "Nothing was written. Ask the operator to do this on their own device.",
             )
 
-    def _filter_publishable_commits(self, commits: Sequence[str]) -> Sequence[str]:
-        """Return the commits that can be published without also publishing unpushed ancestors."""
-        if not commits or self.config.unpushed == "publish":
-            return commits
+    def _filter_publishable_commits(
+        self, commits: Sequence[str], diff: str = "", *, with_past: bool = False
+    ) -> Sequence[str]:
+        """Withhold the commits that have unpushed ancestors or may be refused; return the rest."""
         from waggle.store import unpushed
 
-        return unpushed.withhold_and_list_publishable(self.objects, self.name, commits)
+        untried = []
+        if diff and self.list_trial_remotes(diff):
+            untried = [oid for oid in commits if unpushed.read_refusal(self.store_dir, oid) != ""]
+            unpushed.withhold_commits(self.objects, self.name, untried, "untried")
+        if commits and not (with_past or self.config.unpushed == "publish"):
+            commits = unpushed.withhold_and_list_publishable(self.objects, self.name, commits)
+        return [commit for commit in commits if commit not in untried]
+
+    def list_trial_remotes(self, change: str) -> list[Remote]:
+        """Return the remotes that must accept a candidate before it joins the log.
+
+        `change` is its diff or its paths. Any candidate may build on one that is still withheld.
+        """
+        from waggle.store.unpushed import WORKFLOW_DIR, list_withheld_commits
+
+        with suppress(WaggleError):  # there is no remote
+            if WORKFLOW_DIR in change or list_withheld_commits(self.objects, self.name, "untried"):
+                return self.resolve_remotes((), self.repository.work_tree or os.curdir)
+        return []
 
     def write(self, pending: Sequence[PendingLine]) -> list[Written]:
         """Append encoded lines that the caller has validated and scanned for secrets."""

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Literal
 if TYPE_CHECKING:
     from waggle.git.repo import Refs
 
-PrivateKind = Literal["held", "checkpoint", "unpushed", "ledger", "refused", "fork", "laid"]
+PrivateKind = Literal[
+    "held", "checkpoint", "unpushed", "untried", "ledger", "refused", "fork", "laid"
+]
 LEGACY_MIRROR_PREFIX = "refs/waggle-remote/"
 """Where older versions cached remotes' refs, which git could publish; see remote.py."""
 LEGACY_PREFIXES = (

@@ -192,7 +192,8 @@ _FAILURE_PATTERNS: tuple[tuple[FailureKind, str], ...] = (
 )  # fmt: skip
 _REFUSAL_KINDS: frozenset[FailureKind] = frozenset({"full", "readonly", "shallow", "layout"})
 """The kinds that describe a refusal better than `denied` does."""
-_HOST_FAULT_PATTERN = r"(?i)internal server error|fatal error in commit_refs"
+_HOST_FAULT_PATTERN = r"(?i)internal server error|fatal error in commit_refs|due to timeout"
+"""The last is GitHub's, when it could not check in time whether a push changes a workflow."""
 _NO_ACCESS_PATTERN = r"not allowed to push code to this project"
 """GitLab's hook refuses the account, not the push, so no other branch or content would help."""
 _RATE_LIMIT_PATTERN = r"(?im)rate.limit(ed|.{0,40}exceeded)|too many requests|: retry later\s*$"

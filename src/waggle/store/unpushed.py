@@ -4,20 +4,28 @@ A candidate's commit is a parent of its log segment, so git transfers it along w
 ancestors. If some ancestors are not on any remote, the user has not agreed to publish them. The
 entry is then synced without its commit, which is kept under a private ref. Once the ancestors are
 pushed or the user agrees, another entry attaches the commit (sync/git_sync.py).
+
+A commit that a host may refuse is withheld in the same way, as "untried", until a trial push has
+succeeded (sync/trial_push.py).
 """
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from waggle.git.private_refs import format_private_ref, list_private_refs
+from waggle.git.private_refs import PrivateKind, format_private_ref, list_private_refs
 from waggle.git.repo import PUBLISHED_REF_PREFIXES
+from waggle.utils.files import read_cache_file
 from waggle.utils.model import Model
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects
     from waggle.git.repo import Repo
+
+WORKFLOW_DIR = ".github/workflows/"
+"""GitHub refuses commits that change it, unless the token has the permission for workflows."""
 
 
 class WithheldCandidates(Model, frozen=True, kw_only=True):
@@ -56,18 +64,32 @@ def withhold_and_list_publishable(objects: Repo, space: str, commits: Sequence[s
     Raise `not_found` if any object of a commit is missing.
     """
     publishable = filter_publishable(objects.list_unpublished_commits(commits), commits)
-    withheld = [commit for commit in commits if commit not in publishable]
-    if withheld:
-        objects.pin_commits(withheld)  # durable until the refs below take over
-        for commit in withheld:
-            objects.refs.set_ref(format_private_ref("unpushed", space, commit), commit)
-        if not objects.is_gc_running():
-            objects.unpin_commits(withheld)
+    withhold_commits(objects, space, [item for item in commits if item not in publishable])
     return publishable
 
 
-def list_withheld_commits(objects: Repo, space: str) -> list[str]:
-    return sorted(list_private_refs(objects.refs, "unpushed", space).values())
+def withhold_commits(
+    objects: Repo, space: str, commits: Sequence[str], kind: PrivateKind = "unpushed"
+) -> None:
+    """Keep `commits` under private refs."""
+    if commits:
+        objects.pin_commits(commits)  # durable until the refs below take over
+        objects.refs.set_refs({format_private_ref(kind, space, item): item for item in commits})
+        if not objects.is_gc_running():
+            objects.unpin_commits(commits)
+
+
+def list_withheld_commits(objects: Repo, space: str, kind: PrivateKind = "unpushed") -> list[str]:
+    return sorted(list_private_refs(objects.refs, kind, space).values())
+
+
+def get_trial_path(store_dir: str, commit: str) -> str:
+    return os.path.join(store_dir, "trial-pushes", commit)
+
+
+def read_refusal(store_dir: str, commit: str) -> str | None:
+    """Return why the last trial push of `commit` was refused, "" if it was not, or else None."""
+    return read_cache_file(get_trial_path(store_dir, commit), str)
 
 
 def summarize_withheld(objects: Objects, commits: Sequence[str]) -> WithheldCandidates | None:
@@ -86,6 +108,8 @@ def summarize_withheld(objects: Objects, commits: Sequence[str]) -> WithheldCand
     )
 
 
-def delete_withheld_refs(objects: Repo, space: str, commits: Iterable[str]) -> None:
+def delete_withheld_refs(
+    objects: Repo, space: str, commits: Iterable[str], kind: PrivateKind = "unpushed"
+) -> None:
     """Delete the private refs of `commits`, which an entry now references."""
-    objects.refs.delete_refs([format_private_ref("unpushed", space, commit) for commit in commits])
+    objects.refs.delete_refs([format_private_ref(kind, space, commit) for commit in commits])

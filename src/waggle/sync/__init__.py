@@ -10,6 +10,7 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     receive.py             verifies fetched logs before accepting them
     archiving.py           moves the logs of retired devices into a remote's archive
     refused_log.py         continues a log without what a host refuses
+    trial_push.py          tries a candidate that a host may refuse before it joins the log
     lfs_upload.py          uploads the Git LFS content of candidates
     heartbeats.py          replicates heartbeats
     replication_status.py  how far this replica's log has been replicated

@@ -70,15 +70,45 @@ def publish_withheld_commits(
     space: LocalSpace,
     remotes: Sequence[Remote],
     confirm: Callable[[Sequence[str]], bool] = lambda _withheld: False,
+    *,
+    retry: bool = False,
 ) -> list[str]:
-    """Append entries that publish withheld commits (store/unpushed.py), and return the rest.
+    """Append entries that publish withheld commits (store/unpushed.py).
 
-    A commit is published if its history has been pushed in the meantime. All are published if the
-    user agrees through `confirm`.
+    A commit is published if its history has been pushed in the meantime, or if the user agrees
+    through `confirm`; return those that still wait for that. One that needs a trial push must also
+    pass it. A refused one is tried again only with `retry`.
     """
     withheld = unpushed.list_withheld_commits(space.objects, space.name)
-    if not withheld:
-        return []
+    untried = unpushed.list_withheld_commits(space.objects, space.name, "untried")
+    remaining = _filter_unpushed(space, remotes, withheld) if withheld else []
+    if remaining and (space.config.unpushed == "publish" or confirm(remaining)):
+        remaining = []
+    cleared = [commit for commit in dict.fromkeys((*withheld, *untried)) if commit not in remaining]
+    if not cleared:
+        return remaining
+    from waggle.sync.trial_push import passes_trial_push  # imported lazily: few syncs need it
+
+    # The candidate's append may have failed after its commit was withheld.
+    proposed = [
+        commit
+        for commit in candidates.filter_candidate_commits(space.refresh_view(), cleared)
+        if commit not in untried or passes_trial_push(space, remotes, commit, retry=retry)
+    ]
+    for start in range(0, len(proposed), ATTACHED_COMMITS_MAX):
+        batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
+        space.append(
+            Draft(body=AttachedCommits(commits=batch), commits=batch, with_past=True), SYNC_AGENT
+        )
+    unpushed.delete_withheld_refs(space.objects, space.name, {*cleared} & {*withheld})
+    unpushed.delete_withheld_refs(space.objects, space.name, {*proposed} & {*untried}, "untried")
+    return remaining
+
+
+def _filter_unpushed(
+    space: LocalSpace, remotes: Sequence[Remote], commits: Sequence[str]
+) -> list[str]:
+    """Return the `commits` that have ancestors that no remote has."""
     # Git has no remote-tracking refs in a bare clone, or if only a commit was fetched.
     transport = Transport(space.repository.common_dir, space.objects.git.environ, COMMIT_WAIT_S)
     remote_refs = [transport.list_refs(item, ("refs/heads/", "refs/tags/")) for item in remotes]
@@ -86,21 +116,9 @@ def publish_withheld_commits(
         oid for item in remote_refs if not isinstance(item, RemoteProblem) for oid in item.values()
     ]
     publishable = unpushed.filter_publishable(
-        space.objects.list_unpublished_commits(withheld, remote_commits), withheld
+        space.objects.list_unpublished_commits(commits, remote_commits), commits
     )
-    remaining = [commit for commit in withheld if commit not in publishable]
-    if space.config.unpushed == "publish" or (remaining and confirm(remaining)):
-        publishable, remaining = withheld, []
-    # The candidate's append may have failed after its commit was withheld.
-    proposed = candidates.filter_candidate_commits(space.refresh_view(), publishable)
-    for start in range(0, len(proposed), ATTACHED_COMMITS_MAX):
-        batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
-        space.append(
-            Draft(body=AttachedCommits(commits=batch), commits=batch, with_past=True), SYNC_AGENT
-        )
-    if publishable:
-        unpushed.delete_withheld_refs(space.objects, space.name, publishable)
-    return remaining
+    return [commit for commit in commits if commit not in publishable]
 
 
 class Exchanged(Model, frozen=True, kw_only=True):

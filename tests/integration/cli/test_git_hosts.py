@@ -18,6 +18,13 @@ PUSH_PROTECTION = f"""while read old new ref; do
   printf 'Push cannot contain secrets\\n  path: fixture.txt:1\\nhttps://host.example/unblock/1\\n'
   exit 1
 done"""
+WORKFLOW = ".github/workflows/ci.yml"
+WORKFLOW_RULE = f"""while read old new ref; do
+  git rev-list --objects $new --not --all 2>/dev/null | grep -q {WORKFLOW} || continue
+  echo 'refusing to allow a GitHub App to create or update workflow `{WORKFLOW}`' \\
+    'without `workflows` permission'
+  exit 1
+done"""
 
 
 @pytest.fixture
@@ -49,6 +56,7 @@ def run_worker(workspace: Workspace, files: dict[str, str], status: int = 0) -> 
     for path in files:
         workspace.json("task", "add", path)
     script = "import os\npath = os.environ['WAGGLE_PROMPT'].splitlines()[0]\n"
+    script += "os.makedirs(os.path.dirname(path) or '.', exist_ok=True)\n"
     agent = workspace.write_agent("writer", f"{script}open(path, 'w').write({files!r}[path])\n")
     outcome = workspace.waggle("work", "--agent", agent, "--test", "test -s calc.py", "--no-join")
     assert outcome.status == status, outcome
@@ -119,6 +127,27 @@ def test_refused_candidate_blocks_neither_the_log_nor_the_queue(
     workspace.json(*find_advice(error["next"], "waggle reject"))
     workspace.json("land")
     assert workspace.git("diff", "--name-only", "main^", "main", cwd=hub) == "notes.txt"
+
+
+def test_refused_workflow_holds_back_nothing_and_follows_once_it_is_allowed(
+    workspace: Workspace, hub: Path
+) -> None:
+    install_hook(hub, WORKFLOW_RULE)
+    worked = run_worker(workspace, {WORKFLOW: "on: push", "notes.txt": "fine"}, status=10)
+    assert "stay on this device" in worked.out + worked.err
+    second = clone_device(workspace, hub)
+    device = workspace.json("init")["replica"]
+    workspace.json("members", "trust", device, "--reason", "the worker", cwd=second)
+    workspace.json("sync", cwd=second)
+    assert "without `workflows` permission" in workspace.waggle("status", cwd=second).out
+    assert workspace.git("diff", "--name-only", "main", "waggle/next", cwd=second) == "notes.txt"
+
+    install_hook(hub, "")
+    workspace.json("sync")
+    workspace.json("sync", cwd=second)
+    assert WORKFLOW in workspace.git("rev-list", "--objects", "--all", cwd=second)
+    assert "probe" not in workspace.git("for-each-ref", cwd=hub)
+    assert "untried" not in workspace.git("for-each-ref")
 
 
 def test_skipping_changes_nothing_if_the_host_refuses_every_log(

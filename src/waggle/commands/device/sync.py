@@ -163,6 +163,7 @@ def _sync_all_spaces(
                 space,
                 reachable,
                 lambda refs: unpushed or _confirm_unpushed_commits(context, space, refs),
+                retry=not send,
             )
             synced = _sync_space(context, space, reachable, timeout_s, withheld, send=send)
         results.append(synced)

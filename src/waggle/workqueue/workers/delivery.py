@@ -34,6 +34,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task
+from waggle.sync.trial_push import try_push
 from waggle.testrunner.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
@@ -107,6 +108,9 @@ class Delivery:
         origin = self._build_origin(submission)
         judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
         gate_result = judgement.gate
+        if _may_land(gate_result.verdict) and (refusal := await self._try_push(submission.commit)):
+            # No other device could test or land it, nor any candidate that builds on it.
+            gate_result = to_rejected_result(self.space, gate_result, refusal)
         if _may_land(gate_result.verdict):
             gate_result, submission = await self._run_hooks(gate_result, submission)
         vote = await self._request_review(gate_result, submission.commit)
@@ -164,6 +168,17 @@ class Delivery:
         if self.plan.initial_change is None or not self.plan.continues_unfinished:
             return False
         return is_same_change(self.space.repository, self.plan.initial_change, (self.base, commit))
+
+    async def _try_push(self, commit: str) -> str | None:
+        """Return why a remote refuses `commit`, if it is one that needs a trial push."""
+        space, change = self.space, (self.space.repository, self.base, commit)
+        paths = " ".join(file.path for file in commits.list_file_changes(*change))
+        remotes = space.list_trial_remotes(paths)
+        if not remotes or space.scan_for_secrets(commits.build_contextless_diff(*change), place=""):
+            return None
+        return await asyncio.to_thread(
+            try_push, space.objects.git, space.store_dir, remotes, commit
+        )
 
     async def _run_hooks(
         self, gate_result: GateResult, submission: Submission
