@@ -26,7 +26,12 @@ from waggle.forge.pull_model import (
     ObservedPull,
     PullsState,
 )
-from waggle.forge.pull_notices import describe_delay, describe_needs_human, describe_unsent_comments
+from waggle.forge.pull_notices import (
+    describe_delay,
+    describe_failed_revision,
+    describe_needs_human,
+    describe_unsent_comments,
+)
 from waggle.forge.untrusted_text import has_command
 from waggle.state.forge_entries import (
     COMMENTS_MAX,
@@ -67,6 +72,8 @@ class _Request(Struct, frozen=True, kw_only=True):
     log: str = ""
     starts_revision: bool = True
     """If not, it only goes along with a request that does."""
+    blocks_merge: bool = True
+    """Whether a person is needed if no agent can meet it."""
     redo: BranchChange | None = None
     """The offered change, if it has to be made again on top of what others have pushed."""
 
@@ -83,15 +90,18 @@ def list_relevant_checks(checks: Sequence[CiCheck], settings: ForgeSettings) -> 
     ]
 
 
-def summarize_ci(checks: Sequence[CiCheck], settings: ForgeSettings) -> CiState:
-    """Return the state of CI. A failure counts once the checks that need no person have ended."""
+def is_ci_running(checks: Sequence[CiCheck], settings: ForgeSettings) -> bool:
+    """Return whether a check is pending that can end without a person."""
     relevant = list_relevant_checks(checks, settings)
-    states = {check.state for check in relevant if not check.needs_person}
-    if "failure" in states and "pending" not in states:
+    return any(check.state == "pending" and not check.needs_person for check in relevant)
+
+
+def summarize_ci(checks: Sequence[CiCheck], settings: ForgeSettings) -> CiState:
+    """Return the state of CI. An approval gate does not hide a failure."""
+    states = {check.state for check in list_relevant_checks(checks, settings)}
+    if "failure" in states and not is_ci_running(checks, settings):
         return "failed"
-    if any(check.state == "pending" for check in relevant):
-        return "pending"
-    return "passed" if states else "none"
+    return "pending" if "pending" in states else "passed" if states else "none"
 
 
 def list_failing_checks(checks: Sequence[CiCheck], settings: ForgeSettings) -> list[CiCheck]:
@@ -112,7 +122,7 @@ def list_standing_reviews(reviews: Sequence[Review]) -> list[Review]:
     """Return `reviews` without those that their author's later approval has settled."""
     standing: list[Review] = []
     for review in reviews:
-        if review.state == "approved":
+        if review.state == "approved" and not _asks(review):
             standing = [item for item in standing if item.author != review.author or _asks(item)]
         standing.append(review)
     return standing
@@ -169,15 +179,11 @@ def is_review_answered(
     return bool(requests)
 
 
-def join_unsent_comments(
-    observed: ObservedPull, recorded: Sequence[ForgeFeedback], settings: ForgeSettings
-) -> str:
-    """Return the comments that no agent has been sent, newest first."""
-    sent = {entry.feedback_key for entry in recorded}
+def join_comments(observed: ObservedPull, settings: ForgeSettings) -> str:
+    """Return the comments that no approval has settled, newest first."""
     return "\n\n".join(
         f"{format_location(comment.path, comment.line)}: {comment.text}".removeprefix(": ")
         for request in reversed(_list_review_requests(observed, settings))
-        if request.key not in sent
         for comment in request.comments
     )
 
@@ -191,8 +197,7 @@ def plan_feedback(
     """
     number, head = observed.pull.number, observed.head.commit
     earlier = [entry for entry in state.feedback if entry.pull == number]
-    unsent, stops = _find_unsent_requests(lane, observed, resets, state, settings)
-    plan = FeedbackPlan(stops=stops)
+    unsent, plan = _review_earlier_feedback(lane, observed, resets, state, settings)
     comments = [request for request in unsent if request.source == "review" and not request.redo]
     is_requested = any(request.starts_revision for request in comments) or any(
         entry.source == "review" and entry.feedback_key in state.pending_keys for entry in earlier
@@ -207,35 +212,41 @@ def plan_feedback(
     for group in groups:
         entries = [entry for item in group for entry in _build_entries(item, observed, resets)]
         counted = [entry for entry in (*earlier, *plan.entries) if entry.resets == resets]
-        if reason := _explain_stop(group[-1], entries, counted, settings):
-            plan.stops[describe_needs_human(f"{group[-1].key}-{resets}", head, reason)] = reason
+        last = max(reversed(group), key=lambda request: request.starts_revision)
+        if reason := _explain_stop(last, entries, counted, settings):
+            plan.stops[describe_needs_human(f"{last.key}-{resets}", head, reason)] = reason
         else:
             plan.entries += entries
     return plan
 
 
-def _find_unsent_requests(
+def _review_earlier_feedback(
     lane: Lane, observed: ObservedPull, resets: int, state: PullsState, settings: ForgeSettings
-) -> tuple[list[_Request], dict[Notice, str]]:
-    """Return the requests that are new or may be retried, and the stops for those that failed."""
+) -> tuple[list[_Request], FeedbackPlan]:
+    """Return the requests that are new or may be retried, and the answers to those that failed."""
     number, head = observed.pull.number, observed.head
+    requests = _list_requests(lane, observed, settings)
     sent = {_strip_retry(entry.feedback_key): entry for entry in state.feedback}
     current = {item.candidate for item in (*head.changes, *(lane.offer or head).changes)}
-    is_approved = summarize_reviews(observed.reviews) == "approved"
-    unsent, stops = [], {}
-    for request in _list_requests(lane, observed, settings):
-        entry = sent.get(request.key)
-        failure = state.failed_revisions.get(entry.feedback_key) if entry else None
-        if entry is None:
-            unsent.append(request)
-        elif failure is None or failure.candidate not in current:
-            continue
-        elif entry.resets < resets:
+    failed = [
+        (request, failure)
+        for request in requests
+        if request.key in sent
+        and (failure := state.failed_revisions.get(sent[request.key].feedback_key))
+        and failure.candidate in current
+    ]
+    blocking = {failure.at for request, failure in failed if request.blocks_merge}
+    unsent, plan = [request for request in requests if request.key not in sent], FeedbackPlan()
+    for request, failure in failed:
+        key = f"{number}-{failure.at}"
+        if failure.at not in blocking:
+            plan.notices.append(describe_failed_revision(key, failure.reason, failure.details))
+        elif sent[request.key].resets < resets:
             unsent.append(replace(request, key=f"{request.key}{_RETRY_SEPARATOR}{resets}"))
-        elif request.source == "ci" or request.redo or not is_approved:
-            reason, key = f"{request.summary}, and {failure.reason}", f"{number}-{failure.at}"
-            stops[describe_needs_human(key, head.commit, reason, failure.details)] = reason
-    return unsent, stops
+        elif request.blocks_merge:
+            reason = f"{request.summary}, and {failure.reason}"
+            plan.stops[describe_needs_human(key, head.commit, reason, failure.details)] = reason
+    return unsent, plan
 
 
 def _list_requests(lane: Lane, observed: ObservedPull, settings: ForgeSettings) -> list[_Request]:
@@ -291,6 +302,7 @@ def _list_review_requests(observed: ObservedPull, settings: ForgeSettings) -> li
                     key=_build_review_key(observed.pull.number, review),
                     comments=tuple(comments),
                     starts_revision=starts_revision,
+                    blocks_merge=review.state == "changes_requested",
                 )
             )
     return requests

@@ -72,7 +72,7 @@ class ObservedPull(Struct, frozen=True, kw_only=True):
     markers: Collection[str] = ()
     """Those of waggle's own comments."""
     reason: str = ""
-    """If it is closed: what maintainers wrote that no agent has seen."""
+    """If it is closed: what maintainers wrote on it."""
     has_old_evidence: bool = False
     """Whether its text describes evidence that has changed since."""
     ci_log: str = ""

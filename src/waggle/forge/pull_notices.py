@@ -89,13 +89,21 @@ def describe_needs_human(key: str, head: str, reason: str, details: str = "") ->
     return Notice(f"needs-human-{key}", "it needs a person", text)
 
 
+def describe_failed_revision(key: str, reason: str, details: str) -> Notice:
+    """Say why a request got no revision. It shares its `key` with `describe_needs_human`."""
+    opening = f"There is no new revision, because {escape_markdown(reason)}."
+    advice = "To have the agent try again, write `/waggle` followed by what you want changed."
+    text = "\n\n".join(filter(None, (opening, details, advice)))
+    return Notice(f"needs-human-{key}", "there is no revision", text)
+
+
 def describe_unsent_comments(number: int) -> Notice:
     """Say how to make the agent act on comments."""
     return Notice(
         f"unsent-{number}",
         "`/waggle` starts a revision",
-        "Comments alone start no revision. To pass them to the agent, request changes in a review, "
-        "or write `/waggle` followed by what you want changed.",
+        "Comments alone start no revision. To pass them to the agent, write `/waggle` followed by "
+        "what you want changed, or submit a review that requests changes and names them.",
     )
 
 

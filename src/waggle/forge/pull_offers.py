@@ -20,6 +20,9 @@ from waggle.workqueue.settings.ci_files import filter_ci_paths
 OUTDATED_STATUS = CommitStatus(
     name=STATUS_NAME, state="pending", description="made for an earlier text of its task"
 )
+WAITING_STATUS = CommitStatus(
+    name=STATUS_NAME, state="pending", description="not yet tested with the latest commits"
+)
 
 
 def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:

@@ -267,13 +267,18 @@ def _plan_updates(
     needs_human = "" if replaced else records[0].needs_human
     if is_current:
         plan = feedback.plan_feedback(lane, observed, records[0].resets, state, settings)
-        needs_human = next(iter(plan.stops.values()), "")
+        # Nobody knows yet whether the cause has ended while CI runs again or nothing is offered.
+        is_rerun = feedback.is_ci_running(observed.checks, settings) and all(
+            item.head == head.commit for item in before.values()
+        )
+        kept = needs_human if is_rerun or offer is None else ""
+        needs_human = next(iter(plan.stops.values()), kept)
     for old, new in replaced:
         reviewers = {review.author for review in feedback.list_open_requests(observed.reviews)}
         yield ReportRevision(
             subject=subject, pull=pull, old=old, new=new, reviewers=tuple(sorted(reviewers))
         )
-    if needs_human and not records[0].needs_human:
+    if needs_human and NEEDS_HUMAN_LABEL not in pull.labels:
         yield AddLabel(subject=subject, item=pull, label=NEEDS_HUMAN_LABEL)
     records = [_update_stop(item, needs_human, pull, is_revised=bool(replaced)) for item in records]
     # The record comes before the push, so that a push that keeps failing does not hide the state.
@@ -335,7 +340,7 @@ def _plan_text(lane: Lane, observed: ObservedPull, offer: Offer | None) -> Itera
 
 
 def _plan_notices(observed: ObservedPull, notices: Sequence[Notice]) -> Iterator[Action]:
-    for notice in notices:
+    for notice in {notice.key: notice for notice in notices}.values():
         if format_marker(notice.key) not in observed.markers:
             yield _plan_comment(observed.pull, notice)
 

@@ -255,6 +255,9 @@ class _Observer:
         tested = (queued.base, queued.commit) if queued and queued.published_change else None
         if status and status.state == "success" and tested != lane.open_pull.head.shared:
             status = replace(status, description="tested without the changes that others pushed")
+        states = [check.state for check in lane.open_pull.checks if check.name == STATUS_NAME]
+        if self._has_tests and not lane.open_pull.head.is_own and "success" not in states:
+            status = status or pull_offers.WAITING_STATUS
         return replace(lane, status=status)
 
     # --- finding pull requests -------------------------------------------------------------------
@@ -353,7 +356,11 @@ class _Observer:
                 for change in head.changes
                 if lane.issue in {None, self._issue_by_task.get(change.task)}
             )
-            is_own = head.is_own and own == head.changes
+            # A rebase or a reworded message changes no contents, but is someone else's work too.
+            is_rewritten = (
+                lane.issue is not None and own == recorded and any(item.head for item in records)
+            )
+            is_own = head.is_own and own == head.changes and not is_rewritten
             head = replace(head, changes=own if is_own else own or recorded, is_own=is_own)
         return self._git.compare_with_target(head)
 
@@ -388,7 +395,7 @@ class _Observer:
         if pull.state == "merged" or lane.issue is None or not pull.title:  # a deleted one has none
             return observed
         observed = read_conversation(self._round, observed)
-        text = feedback.join_unsent_comments(observed, self._feedback, self._round.settings)
+        text = feedback.join_comments(observed, self._round.settings)
         return replace(observed, reason=feedback_text.clean_comment(text, self._scan))
 
     def _observe_open_pull(self, lane: Lane, pull: PullRequest) -> ObservedPull:

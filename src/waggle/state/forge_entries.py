@@ -108,7 +108,7 @@ class ForgePull(Body, frozen=True, kw_only=True, omit_defaults=True):
     commit: Oid | None = None
     """If others have changed its contents: the whole change as one commit on `base`."""
     reason: Annotated[str, Meta(max_length=COMMENT_CHARS_MAX)] = ""
-    """With `closed`: what maintainers wrote that no agent has seen."""
+    """With `closed`: what maintainers wrote on it, newest first."""
     withdrawn: bool = False
     """With `closed`: whether waggle closed it, which does not reject the candidate."""
     merge_commit: Oid | None = None

@@ -148,6 +148,33 @@ def test_revision_replaces_the_candidate_and_closing_rejects_both(project: Forge
     assert "#7 was closed" in project.content("waggle/next", "prompt.txt")
 
 
+def test_revision_that_conflicts_is_made_again_on_the_teammates_commit(
+    project: ForgeProject,
+) -> None:
+    task = project.add_issue(1, "write('a.txt', 'first')")
+    project.work()
+    first = project.request_changes(task, "write('a.txt', 'second')")
+    project.work()
+    second, base = project.find_candidate(task), project.git("rev-parse", "HEAD")
+    theirs = project.commit({"a.txt": "theirs"})
+    project.git("reset", "-q", "--hard", base)
+    project.record(
+        ForgePull(task=task, number=7, branch="b", candidate=first, base=base, commit=theirs)
+    )
+    redo = ForgeFeedback(
+        task=task, candidate=second, pull=7, feedback_key="redo", source="review", redo_on=first
+    )
+    code = "DO write('a.txt', open('a.txt').read() + '!'); write('why', prompt)"
+    project.record(redo)
+    project.record(
+        replace(redo, feedback_key="later", redo_on=None, comments=(FeedbackComment(text=code),))
+    )
+    project.work()
+    assert project.content("waggle/next", "a.txt") == "theirs!"
+    assert "+second" in project.content("waggle/next", "why")
+    assert project.read_queue().attempts[-1].shared_commit == theirs
+
+
 @pytest.mark.parametrize(
     ("code", "runs", "reason"),
     [("pass", 1, "changed nothing"), ("write('broken', 'x')", 2, "2 revisions failed")],

@@ -44,12 +44,11 @@ def check_comments(simulation: PullSimulation, observed: ObservedPull) -> None:
             assert review.id in record.reason
         elif record.taken_over and not record.shared:
             assert "leaves this pull request to you" in answers
-        elif is_command or review.state == "changes_requested" or record.needs_human:
-            assert NEEDS_HUMAN_LABEL in observed.pull.labels or not record.labeled
-            assert record.needs_human
+        elif is_command or review.state == "changes_requested":
+            assert NEEDS_HUMAN_LABEL in observed.pull.labels
             assert "needs a person" in answers
         else:
-            assert "Comments alone" in answers or record.review == "approved"
+            assert "Comments alone" in answers or record.review == "approved" or record.needs_human
 
 
 def check_way_forward(simulation: PullSimulation, number: int) -> None:

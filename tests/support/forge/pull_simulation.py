@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from waggle.forge import pull_actions
 from waggle.forge.actions import Action, AddLabel, AppendEntries, PostComment, RemoveLabel
-from waggle.forge.feedback import join_unsent_comments
+from waggle.forge.feedback import join_comments
 from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review, ReviewComment
 from waggle.forge.pull_description import wrap_text
 from waggle.forge.pull_model import (
@@ -123,7 +123,7 @@ class PullSimulation:
             observed,
             is_reviewed=bool(observed.reviews),
             markers=set(map(format_marker, self.comments[observed.pull.number])),
-            reason=join_unsent_comments(observed, self.feedback, self.settings),
+            reason=join_comments(observed, self.settings),
         )
 
     def _edit_pull(self, number: int, **changes: object) -> None:

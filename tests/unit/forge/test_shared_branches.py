@@ -22,6 +22,7 @@ from tests.support.forge.pull_scenarios import (
 from tests.support.forge.world import OUTSIDER, REVIEWER
 
 from waggle.forge.model import ReviewComment
+from waggle.forge.pull_offers import WAITING_STATUS
 from waggle.state.runs import RunEnd
 
 
@@ -46,7 +47,7 @@ def test_queue_tests_a_teammates_commit_on_every_device(world: World, forge: Mem
     pass_branch_tests(device)
     forge.push_commit(pull.branch, "theirs", "theirs\n")
     settle(device)
-    assert read_status(forge, get_only_pull(forge)) == ""
+    assert read_status(forge, get_only_pull(forge)) == WAITING_STATUS.description
     other.sync()
     assert run_git(other, "show", f"{other.open_round().take_snapshot().tip}:theirs") == "theirs"
     pass_branch_tests(device)
@@ -190,26 +191,52 @@ def test_a_bots_review_counts_only_if_it_is_trusted(
     assert len(read_feedback(device)) == is_trusted
 
 
-def test_flaky_check_stops_nothing_for_good(device: Device, forge: MemoryForge) -> None:
-    def change_nothing() -> None:
-        start_revision(device, issue)
-        run = device.plan_run(issue)
-        note = "made no changes; last message: The runner lost its network, @owner."
-        device.append(run, RunEnd(task=run.task, slot=run.slot, status="empty", note=note))
-        settle(device)
+def change_nothing(device: Device, issue: int, message: str) -> None:
+    start_revision(device, issue)
+    run, note = device.plan_run(issue), f"made no changes; last message: {message}"
+    device.append(run, RunEnd(task=run.task, slot=run.slot, status="empty", note=note))
+    settle(device)
 
+
+def test_flaky_check_stops_nothing_for_good(device: Device, forge: MemoryForge) -> None:
     issue, pull = offer_one_change(device)
     forge.report_check(pull.head, "unit", "failure", log="no route to host")
     settle(device)
-    change_nothing()
+    change_nothing(device, issue, "The runner lost its network, @owner.")
+    for state in ("pending", "failure"):  # a bot that retries checks must not start agents
+        forge.report_check(pull.head, "unit", state, log="no route to host")
+        settle(device)
     (comment,) = list_comments(forge, pull.number)
-    assert "lost its network" in comment
-    assert "@owner" not in comment
+    assert ("lost its network" in comment, "@owner" in comment) == (True, False)
     forge.unlabel_issue(pull.number, "needs-human")
     settle(device)
     assert ["no route" in entry.log for entry in read_feedback(device)] == [True, True]
-    change_nothing()
+    change_nothing(device, issue, "Again.")
     assert get_only_pull(forge).labels == ("needs-human",)
     forge.report_check(pull.head, "unit", "success")
     settle(device)
     assert (get_only_pull(forge).labels, device.get_scheduled(issue).state) == ((), "done")
+
+
+def test_command_that_needs_no_change_gets_the_agents_answer(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    forge.submit_review(pull.number, "approved", "/waggle make sure that it rounds up")
+    settle(device)
+    change_nothing(device, issue, "It already does.")
+    assert ["already does" in text for text in list_comments(forge, pull.number)] == [True]
+    assert get_only_pull(forge).labels == ()
+
+
+def test_reworded_commit_is_not_overwritten(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    run_git(device, "checkout", "-qf", pull.head)
+    run_git(device, "commit", "-q", "--amend", "--no-edit", "--trailer", "Ticket: 12")
+    run_git(device, "push", "-qf", "origin", f"HEAD:{pull.branch}")
+    theirs = run_git(device, "rev-parse", "HEAD")
+    forge.report_check(theirs, "unit", "failure")
+    settle(device)
+    revise(device, issue, {"greeting.txt": "hello\n"})
+    settle(device)
+    assert run_git(device, "log", "-1", "--format=%P", get_only_pull(forge).head) == theirs
