@@ -78,6 +78,7 @@ class GitLabDriver(GitLabPipelines):
         unusable_tokens={"CI_JOB_TOKEN": "cannot read issues or open merge requests"},
         token_command="glab config get token --host",  # noqa: S106 - not a secret
         login_command="glab auth login --hostname",
+        refresh_command="glab auth status --hostname",
         has_default_token=True,
     )
 
