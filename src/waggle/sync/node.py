@@ -165,7 +165,9 @@ class GitSyncScheduler:
 
         try:
             track = "" if remote is None else remote.cache_key
-            report, segments = await self._executors.run_on_git_thread(track, name, run_sync)
+            report, segments = await self._executors.run_on_space_thread(
+                f"git-{track}", name, run_sync
+            )
         except WaggleError as error:
             text = f"{error.message}. {error.next_step}"
             self._report(DaemonEvent(kind="trouble", text=text, space=name))
@@ -297,7 +299,11 @@ class SyncDaemon:
             wakeup = WakeupListener(first_space.store_dir, first_space.runtime.entropy)
             stack.callback(wakeup.close)
             self.peer = Peer(
-                self.config.live, self.config.project, replica, make_loop_waker(loop, runner.wake)
+                self.config.live,
+                self.config.project,
+                replica,
+                self.config.spaces,
+                make_loop_waker(loop, runner.wake),
             )
             stack.push_async_callback(asyncio.to_thread, self.peer.close)
             executors = Executors(self._open_space)
@@ -318,7 +324,7 @@ class SyncDaemon:
             scheduler = GitSyncScheduler(
                 self.config, self.sessions, self.peer, executors, runner.wake, self.report
             )
-            await stack.enter_async_context(executors)
+            await stack.enter_async_context(executors.run())
             for coroutine in (
                 runner.run(partial(self._run_step, scheduler)),
                 self._publish_hellos_forever(),
@@ -334,12 +340,10 @@ class SyncDaemon:
         """Connect to other daemons. Without Zenoh, use only git unless a network is configured."""
         error = find_unavailability()
         if error is None:
-            self.peer.open(self.config.spaces)
+            self.peer.open()
             return
         if self.config.live.is_networked:
             raise error
-        for space in self.config.spaces:
-            self.peer.join_space(space)
         self._emit_event("warning", f"{error.message}; entries are exchanged only through git")
         self._emit_event("warning", error.next_step)
 

@@ -12,7 +12,7 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import chain, repeat
 from typing import Generic, Literal, TypeVar
 
@@ -168,7 +168,12 @@ class Peer:
     """The live transport of one replica's daemon. Its methods are thread-safe."""
 
     def __init__(
-        self, settings: LiveSettings, project: str, replica: str, wake: Callable[[], None]
+        self,
+        settings: LiveSettings,
+        project: str,
+        replica: str,
+        spaces: Sequence[str],
+        wake: Callable[[], None],
     ) -> None:
         """Create an unopened peer, or raise `invalid` for inconsistent settings.
 
@@ -188,10 +193,8 @@ class Peer:
         )
         self.error: WaggleError | None = None
         """Why a client has not reached its router yet."""
-        self._keys: dict[str, str] = {}
-        """The key of each joined space."""
-        self._spaces: dict[str, str] = {}
-        """The space for each key."""
+        self._keys = {space: compute_space_key(project, space) for space in spaces}
+        self._spaces = {key: space for space, key in self._keys.items()}
         self._present: dict[tuple[str, str], set[ZenohSession]] = {}
         """The sessions that can see a daemon, by space and daemon."""
         self._sessions: list[ZenohSession] = []
@@ -199,7 +202,7 @@ class Peer:
         self._lock = threading.RLock()
         self._closed = threading.Event()
 
-    def open(self, spaces: Sequence[str]) -> None:
+    def open(self) -> None:
         """Open the sessions and join the spaces. A closed peer cannot be reopened.
 
         This does not wait for other daemons. Raises `environment` if the directory or an endpoint
@@ -208,8 +211,6 @@ class Peer:
         """
         atexit.register(self._unregister_callbacks_at_exit, os.getpid())
         try:
-            for space in spaces:
-                self.join_space(space)
             if self.settings.meeting is not None:
                 self._add_session(self._open_local_session(self.settings.meeting))
             if self.settings.mode == "client":
@@ -220,22 +221,11 @@ class Peer:
             self.close()
             raise
 
-    def join_space(self, space: str) -> None:
-        """Subscribe to a space, serve this replica's log and announce it. Raises `invalid`."""
-        with self._lock:
-            if space in self._keys:
-                return
-            key = self._keys[space] = compute_space_key(self.project, space)
-            self._spaces[key] = space
-            sessions = tuple(self._sessions)
-        for session in sessions:
-            session.join_space(key, self.replica)
-
     def publish(self, space: str, topic: MessageTopic, data: bytes) -> bool:
         """Publish a message to all daemons that keep up. Return whether a session took it.
 
         This never waits for slow receivers (see `ZenohSession.publish`). Raises `limit` if the
-        message is too large, and `KeyError` if the space was not joined.
+        message is too large, and `KeyError` for a space that this peer does not have.
         """
         if len(data) > MESSAGE_BYTES_MAX:
             raise WaggleError(
@@ -353,23 +343,14 @@ class Peer:
         The lock is not held while joining, because that triggers callbacks on other threads that
         need it.
         """
-        joined: set[str] = set()
-        while True:
+        with ExitStack() as undo:
+            undo.callback(session.close)
+            for key in self._spaces:
+                session.join_space(key, self.replica)
             with self._lock:
-                missing = self._spaces.keys() - joined
-                if self._closed.is_set():
-                    break
-                if not missing:
+                if not self._closed.is_set():
                     self._sessions = [*self._sessions, session]
-                    return
-            try:
-                for key in missing:
-                    session.join_space(key, self.replica)
-            except BaseException:
-                session.close()
-                raise
-            joined |= missing
-        session.close()
+                    undo.pop_all()
 
     def on_message(self, session: ZenohSession, key: MessageKey, data: bytes) -> None:  # noqa: ARG002
         """Queue a message for the daemon. Runs on a Zenoh thread."""

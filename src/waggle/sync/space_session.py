@@ -6,10 +6,9 @@ All of it runs on the event loop.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, ExitStack, closing
-from types import TracebackType
+from contextlib import ExitStack, asynccontextmanager, closing
 from typing import Literal, Self, TypeAlias, TypeVar
 
 from msgspec import Struct
@@ -73,109 +72,59 @@ class Executors:
 
     def __init__(self, open_space: Callable[[str], LocalSpace]) -> None:
         self._open_space = open_space
-        self._stack = AsyncExitStack()
-
-    async def __aenter__(self) -> Self:
         self._request_pool = ThreadPoolExecutor(
             CONCURRENT_REQUESTS_MAX + CONCURRENT_RESPONSES_MAX, "waggle-ask"
         )
-        self._stack.callback(self._request_pool.shutdown, wait=False, cancel_futures=True)
-        self._segment_thread = self._stack.enter_context(
-            _SpaceThread(self._open_space, "waggle-frames")
-        )
-        self._git_threads: dict[str, _SpaceThread] = {}
-        self._threads = self._stack.enter_context(ExitStack())
-        self._tasks = await self._stack.enter_async_context(_BackgroundTasks())
-        return self
+        self._threads: dict[str, ThreadPoolExecutor] = {}
+        self._spaces: dict[tuple[str, str], LocalSpace] = {}
+        """The open spaces, by the names of their thread and of the space."""
+        self._stack = ExitStack()
+        self._group = asyncio.TaskGroup()
+        self._running: set[asyncio.Task[None]] = set()
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        await self._stack.__aexit__(kind, error, trace)
+    @asynccontextmanager
+    async def run(self) -> AsyncIterator[Self]:
+        """Accept work within this context. Then cancel the tasks, and close spaces and threads."""
+        with self._stack:
+            self._stack.callback(self._request_pool.shutdown, wait=False, cancel_futures=True)
+            try:
+                async with self._group:
+                    yield self
+                    for task in self._running:
+                        task.cancel()
+            except BaseExceptionGroup as group_error:
+                raise group_error.exceptions[0] from None
 
     def start_task(self, coroutine: Coroutine[object, object, None]) -> None:
         """Run a coroutine on the event loop until it finishes or the context ends."""
-        self._tasks.start_task(coroutine)
+        task = self._group.create_task(coroutine)
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
 
     async def run_blocking(self, work: Callable[[], T]) -> T:
         """Run a function that waits for other daemons, on a thread that has no space."""
         return await asyncio.get_running_loop().run_in_executor(self._request_pool, work)
 
-    async def run_on_segment_thread(self, space: str, work: Callable[[LocalSpace], T]) -> T:
-        """Run a function that processes log segments on their thread."""
-        return await self._segment_thread.run(space, work)
-
-    async def run_on_git_thread(
-        self, remote: str, space: str, work: Callable[[LocalSpace], T]
+    async def run_on_space_thread(
+        self, thread: str, space: str, work: Callable[[LocalSpace], T]
     ) -> T:
-        """Run a function that may block on a git host, on that remote's thread."""
-        if remote not in self._git_threads:
-            thread = _SpaceThread(self._open_space, f"waggle-git-{remote}")
-            self._git_threads[remote] = self._threads.enter_context(thread)
-        return await self._git_threads[remote].run(space, work)
+        """Run `work` on the thread with the name `thread`, with that thread's own `space`."""
+        if thread not in self._threads:
+            pool = ThreadPoolExecutor(1, f"waggle-{thread}")
+            self._threads[thread] = self._stack.enter_context(pool)
+            self._stack.callback(pool.submit, self._close_spaces, thread)
 
+        def call() -> T:
+            if (thread, space) not in self._spaces:
+                self._spaces[thread, space] = self._open_space(space)
+            return work(self._spaces[thread, space])
 
-class _SpaceThread:
-    """A thread with its own spaces, which it opens on first use and closes itself."""
+        return await asyncio.get_running_loop().run_in_executor(self._threads[thread], call)
 
-    def __init__(self, open_space: Callable[[str], LocalSpace], name: str) -> None:
-        self._open_space = open_space
-        self._pool = ThreadPoolExecutor(1, name)
-        self._spaces: dict[str, LocalSpace] = {}
-
-    async def run(self, space: str, work: Callable[[LocalSpace], T]) -> T:
-        return await asyncio.get_running_loop().run_in_executor(
-            self._pool, self._call_with_space, space, work
-        )
-
-    def _call_with_space(self, name: str, work: Callable[[LocalSpace], T]) -> T:
-        if name not in self._spaces:
-            self._spaces[name] = self._open_space(name)
-        return work(self._spaces[name])
-
-    def _close_spaces(self) -> None:
-        for space in self._spaces.values():
-            space.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._pool.submit(self._close_spaces)
-        self._pool.shutdown()
-
-
-class _BackgroundTasks:
-    """Tasks that are canceled when the context exits. A failing one ends it with its own error."""
-
-    def __init__(self) -> None:
-        self._group = asyncio.TaskGroup()
-        self._running: set[asyncio.Task[None]] = set()
-
-    def start_task(self, coroutine: Coroutine[object, object, None]) -> None:
-        task = self._group.create_task(coroutine)
-        self._running.add(task)
-        task.add_done_callback(self._running.discard)
-
-    async def __aenter__(self) -> Self:
-        await self._group.__aenter__()
-        return self
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        for task in tuple(self._running):
-            task.cancel()
-        try:
-            await self._group.__aexit__(kind, error, trace)
-        except BaseExceptionGroup as group_error:
-            raise group_error.exceptions[0] from None
+    def _close_spaces(self, thread: str) -> None:
+        for (owner, _), space in self._spaces.copy().items():
+            if owner == thread:
+                space.close()
 
 
 PENDING_RESPONSES_MAX = 32
@@ -309,15 +258,13 @@ class SpaceSession:
         finally:
             self._pending_segment_bytes -= size
 
-    def fold_new_entries(self) -> bool:
-        """Fold new entries into the view and return whether there were any."""
+    def fold_new_entries(self) -> None:
+        """Fold new entries into the view."""
         self.space.refresh_view()
         admitted = self.space.view.get_accepted_heads()
-        if admitted == self._admitted:
-            return False
-        self._admitted = admitted
-        self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
-        return True
+        if admitted != self._admitted:
+            self._admitted = admitted
+            self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
 
     # --- requesting -------------------------------------------------------------------------------
 
@@ -359,6 +306,6 @@ class SpaceSession:
             return requests
 
         self._start_one_request_per_log(
-            await self._executors.run_on_segment_thread(self.space.name, ingest)
+            await self._executors.run_on_space_thread("frames", self.space.name, ingest)
         )
         self._wake()

@@ -31,10 +31,12 @@ ONE, TWO, THREE = ("1" * 32, "2" * 32, "3" * 32)
 class ObservedPeer:
     """A peer in this process, and the events that it has received so far."""
 
-    def __init__(self, replica: str, settings: LiveSettings, project: str = PROJECT) -> None:
+    def __init__(
+        self, replica: str, settings: LiveSettings, project: str, spaces: tuple[str, ...]
+    ) -> None:
         self.woken = threading.Event()
         self.events: list[PeerEvent] = []
-        self.peer = Peer(settings, project, replica, self.woken.set)
+        self.peer = Peer(settings, project, replica, spaces, self.woken.set)
 
     def wait_until(self, description: str, condition: Callable[[], bool]) -> None:
         """Collect events until a condition holds."""
@@ -80,10 +82,13 @@ def open_peer(discovery_dir: str) -> Iterator[Callable[..., ObservedPeer]]:
     def start(replica: str, *spaces: str, **settings: Any) -> ObservedPeer:  # noqa: ANN401 (any setting)
         project = settings.pop("project", PROJECT)
         observed = ObservedPeer(
-            replica, LiveSettings(**{"meeting": discovery_dir} | settings), project
+            replica,
+            LiveSettings(**{"meeting": discovery_dir} | settings),
+            project,
+            spaces or ("main",),
         )
         opened.append(observed)
-        observed.peer.open(spaces or ("main",))
+        observed.peer.open()
         return observed
 
     yield start
@@ -139,13 +144,6 @@ def test_messages_reach_only_peers_that_joined_the_space(open_peer: PeerFactory)
     peer_a.peer.publish("b", "said", b"in b")
     peer_b.wait_for_message(b"in b")
     assert peer_b.list_texts() == [b"in b"]
-    peer_b.peer.join_space("a")
-    peer_b.peer.join_space("a")
-    peer_a.wait_for_peers(TWO, space="a")
-    peer_a.peer.publish("a", "said", b"again")
-    peer_a.peer.publish("b", "said", b"end")
-    peer_b.wait_for_message(b"end")
-    assert peer_b.list_texts() == [b"in b", b"again", b"end"]
 
 
 def test_two_projects_do_not_mix(open_peer: PeerFactory, discovery_dir: str) -> None:
@@ -235,8 +233,8 @@ def test_waker_wakes_the_loop_and_ignores_a_closed_loop(
     async def receive() -> tuple[Peer, list[PeerEvent]]:
         arrived, events = asyncio.Event(), list[PeerEvent]()
         wake = make_loop_waker(asyncio.get_running_loop(), arrived.set)
-        peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, TWO, wake)
-        peer.open(["main"])
+        peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, TWO, ["main"], wake)
+        peer.open()
         await asyncio.to_thread(peer_a.wait_for_peers, TWO)
         peer_a.peer.publish("main", "said", b"wake")
         while not any(item.data == b"wake" for item in events):
@@ -401,17 +399,17 @@ def test_oversized_message_is_not_sent(open_peer: PeerFactory) -> None:
 
 
 def test_closing_twice_or_before_opening_does_nothing(discovery_dir: str) -> None:
-    peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, lambda: None)
+    peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, ["main"], lambda: None)
     assert peer.close(TIMEOUT_S)
-    opened = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, lambda: None)
-    opened.open(["main"])
+    opened = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, ["main"], lambda: None)
+    opened.open()
     assert opened.close(TIMEOUT_S)
     assert opened.close(TIMEOUT_S)
     assert not opened.publish("main", "said", b"x")
     assert opened.send_request("main", TWO, b"?", timeout_s=1) == []
 
 
-@pytest.mark.parametrize("cause", ["port", "folder", "space"])
+@pytest.mark.parametrize("cause", ["port", "folder"])
 def test_failed_open_cleans_up_and_gives_a_hint(discovery_dir: str, cause: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as occupied:
         endpoint = f"tcp/127.0.0.1:{occupied.getsockname()[1]}"
@@ -420,20 +418,26 @@ def test_failed_open_cleans_up_and_gives_a_hint(discovery_dir: str, cause: str) 
         )
         if cause == "folder":
             os.mkdir(os.path.join(discovery_dir, PROJECT[:16]), 0o755)
-        peer = Peer(settings, PROJECT, ONE, lambda: None)
+        peer = Peer(settings, PROJECT, ONE, ["main"], lambda: None)
         with pytest.raises(WaggleError) as caught:
-            peer.open(["no/space" if cause == "space" else "main"])
+            peer.open()
     assert caught.value.next_step
     assert peer.close(TIMEOUT_S)
     assert not list(Path(discovery_dir).rglob("*.sock*"))
+
+
+def test_an_invalid_space_is_refused_with_a_hint() -> None:
+    with pytest.raises(WaggleError) as caught:
+        Peer(LiveSettings(), PROJECT, ONE, ["no/space"], lambda: None)
+    assert caught.value.next_step
 
 
 def test_a_client_without_its_router_opens_and_closes(discovery_dir: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         endpoint = f"tcp/127.0.0.1:{silent.getsockname()[1]}"
         settings = LiveSettings(meeting=discovery_dir, mode="client", connect=(endpoint,))
-        peer = Peer(settings, PROJECT, ONE, lambda: None)
-        peer.open(["main"])
+        peer = Peer(settings, PROJECT, ONE, ["main"], lambda: None)
+        peer.open()
         assert not peer.list_connected_replicas("main")
         assert peer.close(TIMEOUT_S)
 
@@ -453,8 +457,8 @@ EXIT_SCRIPT = (
     "from waggle.sync.peer import Peer\n"
     "from waggle.sync.zenoh import LiveSettings\n"
     "news = threading.Event()\n"
-    "peer = Peer(LiveSettings(meeting=sys.argv[1]), 'ab' * 16, '1' * 32, news.set)\n"
-    "peer.open(['main'])\n"
+    "peer = Peer(LiveSettings(meeting=sys.argv[1]), 'ab' * 16, '1' * 32, ['main'], news.set)\n"
+    "peer.open()\n"
     "if sys.argv[2] == 'receive and exit': news.wait()\n"
     "if sys.argv[2] == 'close': peer.close(wait_s=0)\n"
 )

@@ -35,10 +35,8 @@ MIB = 1024 * 1024
 
 
 def create_peer() -> Peer:
-    """Return a peer that has joined the main space but has no connections."""
-    peer = Peer(LiveSettings(), PROJECT, "1" * 32, lambda: None)
-    peer.join_space("main")
-    return peer
+    """Return a peer of the main space that has no connections."""
+    return Peer(LiveSettings(), PROJECT, "1" * 32, ["main"], lambda: None)
 
 
 def measure_peak_bytes(work: Callable[[], None]) -> int:
@@ -56,7 +54,7 @@ def run_in_session(world: World, work: Callable[[SpaceSession], None]) -> None:
     space = world.open_space()
 
     async def run() -> None:
-        async with Executors(lambda _: pytest.fail("no task runs")) as executors:
+        async with Executors(lambda _: pytest.fail("no task runs")).run() as executors:
             session = SpaceSession(space, create_peer(), executors, lambda: None, lambda _: None)
             with closing(session):
                 work(session)

@@ -45,8 +45,8 @@ def run_stdin_commands(peer: Peer, loop: asyncio.AbstractEventLoop, done: asynci
 
 async def main(replica: str, settings: LiveSettings) -> None:
     loop, arrived, done = asyncio.get_running_loop(), asyncio.Event(), asyncio.Event()
-    peer = Peer(settings, PROJECT, replica, make_loop_waker(loop, arrived.set))
-    peer.open([SPACE])
+    peer = Peer(settings, PROJECT, replica, [SPACE], make_loop_waker(loop, arrived.set))
+    peer.open()
     print_event("open")
     threading.Thread(target=run_stdin_commands, args=(peer, loop, done), daemon=True).start()
     ended = asyncio.ensure_future(done.wait())
