@@ -41,7 +41,7 @@ from waggle.merge.tree_diff import (
     FileVersions,
     ObjectPair,
     TreeDiff,
-    diff_commit_pairs,
+    diff_commits,
     iter_parent_dirs,
     read_tree_id,
 )
@@ -104,13 +104,10 @@ class MergeCache:
         return MemoryTree(self, commit)
 
     def prefetch_diffs(self, pairs: Iterable[ObjectPair]) -> None:
-        """Compare many pairs of commits in one batch, which is faster than one by one."""
+        """Compare many pairs of commits, and look for their files with one git process."""
         missing_pairs = [pair for pair in dict.fromkeys(pairs) if pair not in self._diffs]
         # If an object is missing, the error is raised when the affected pair is requested.
         with suppress(WaggleError):
-            self._diffs.update(
-                zip(missing_pairs, diff_commit_pairs(self.objects, missing_pairs), strict=True)
-            )
             self._find_missing_blobs(missing_pairs)
 
     def get_changed_paths(self, before: str, after: str) -> frozenset[str]:
@@ -125,7 +122,7 @@ class MergeCache:
                 f"the difference between the commits {before[:12]} and {after[:12]} is too large",
                 "Nothing was written. Add generated files to .gitignore.",
             )
-        return frozenset(diff.files)
+        return frozenset(diff)
 
     def get_diff(self, before: str, after: str) -> TreeDiff | None:
         """Return the diff between two commits, or None if it is too large to list.
@@ -134,9 +131,9 @@ class MergeCache:
         """
         pair = before, after
         if before == after:
-            return TreeDiff({})
+            return {}
         if pair not in self._diffs:
-            self._diffs[pair] = diff_commit_pairs(self.objects, [pair])[0]
+            self._diffs[pair] = diff_commits(self.objects, before, after)
         return self._diffs[pair]
 
     def require_blobs(self, pair: ObjectPair) -> None:
@@ -146,9 +143,9 @@ class MergeCache:
 
     def _find_missing_blobs(self, pairs: Sequence[ObjectPair]) -> set[str]:
         blobs = {
-            pair: {new.blob for _, new in diff.files.values() if new and new.mode != GITLINK}
+            pair: {new.blob for _, new in diff.values() if new and new.mode != GITLINK}
             for pair in pairs
-            if (diff := self._diffs.get(pair))
+            if (diff := self.get_diff(*pair))
         }
         missing = find_missing_blobs(self.objects, set[str]().union(*blobs.values()))
         self._complete.update(pair for pair, oids in blobs.items() if missing.isdisjoint(oids))
@@ -231,7 +228,7 @@ class MemoryTree:
         change = self.cache.get_diff(before, after)
         if change is None:
             return _WHOLE_CHANGE
-        if not change.files:
+        if not change:
             return ()
         history = sha256(self._history + f"{before}{after}{resolve.__name__}".encode()).digest()
         result = self.cache.get_or_compute_merge(
@@ -249,12 +246,10 @@ class MemoryTree:
         self, before: str, after: str, change: TreeDiff, resolve: Resolver
     ) -> ChangesOrConflict:
         self.cache.require_blobs((before, after))
-        incoming = [PathChange(path=path, file=new) for path, (_, new) in change.files.items()]
+        incoming = [PathChange(path=path, file=new) for path, (_, new) in change.items()]
         if invalid := self._find_invalid_file_conflict(incoming):
             return invalid
-        if all(
-            self._can_merge_path_trivially(*item, before, after) for item in change.files.items()
-        ):
+        if all(self._can_merge_path_trivially(*item, before, after) for item in change.items()):
             return tuple(new for new in incoming if new.file != self._find_file(new.path))
         return self._merge_with_git(before, after, change, resolve)
 
@@ -335,12 +330,12 @@ class MemoryTree:
             return _WHOLE_CHANGE
         objects = self.cache.objects
         ours, pack = self._pack_tree(before, change)
-        stored = {file.blob for file, _ in since.files.values() if file}
-        stored |= {file.blob for _, file in change.files.values() if file}
+        stored = {file.blob for file, _ in since.values() if file}
+        stored |= {file.blob for _, file in change.values() if file}
         stored |= {new.file.blob for new in self.files.values() if new.file and new.data is None}
-        paths = [*change.files]
-        if any(old and not self._find_file(path) for path, (old, _) in change.files.items()):
-            paths += [*since.files, *self.files]  # the file may have been renamed to any of these
+        paths = [*change]
+        if any(old and not self._find_file(path) for path, (old, _) in change.items()):
+            paths += [*since, *self.files]  # the file may have been renamed to any of these
         try:
             attributes = self._read_attributes(paths)
         except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
@@ -362,9 +357,7 @@ class MemoryTree:
             _apply_change_to_tree(root, new)
             # merge-tree reads only the files that both sides touched and possible rename targets.
             if new.data is not None and (
-                needs_every_blob
-                or path in change.files
-                or not self.cache.trees.find_file(before, path)
+                needs_every_blob or path in change or not self.cache.trees.find_file(before, path)
             ):
                 pack.add("blob", new.data)
         return root.write(pack), pack

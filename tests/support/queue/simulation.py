@@ -130,7 +130,7 @@ class SimulatedRun:
         assert result is not None
         return {
             path: self.merge_cache.objects.read_bytes(new.blob).decode()
-            for path, (_, new) in result.files.items()
+            for path, (_, new) in result.items()
             if new is not None
         }
 

@@ -233,7 +233,7 @@ def test_change_is_merged_once_and_can_be_reverted(repo: BareRepo) -> None:
         assert isinstance(undone, tuple)
         for back in undone:
             was = before.files.get(back.path)
-            assert back.file == (was.file if was else difference.files[back.path][0])
+            assert back.file == (was.file if was else difference[back.path][0])
     *_, last = write_commits(repo.repository, start, steps)
     # A tree that got all the changes another way, such as by a squash merge, has them.
     again = repo.merge_cache.create_memory_tree(last.commit)

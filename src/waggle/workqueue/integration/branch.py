@@ -85,7 +85,6 @@ def build_branches(
         for item in queue_state.candidates.values()
         if (item.is_eligible_for_branch or item.awaits_review) and item.id not in landed
     ]
-    merge_cache.prefetch_diffs([(onto, item.base) for item in mergeable])
     merge_cache.prefetch_diffs([(item.base, item.commit) for item in mergeable])
     builder = _BranchBuilder(merge_cache, queue_state, onto, on_target)
     return builder.build_integration_branch(), builder.build_review_branch()
