@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.support.testrunner.toolchains import make_reporter_env, write_files
 
+from waggle.testrunner.ecosystems.python import PYTHON
 from waggle.testrunner.ecosystems.reporter_env import ReportedTest
 from waggle.testrunner.reporting import junit
 from waggle.testrunner.results import TestOutcome
@@ -186,3 +187,9 @@ def test_tap_diagnostics_are_the_failure_message() -> None:
     report += b"ok 2 b\n# noise\nnot ok 3 c\n# no such\n# file\n# tests 3\n"
     messages = [test.why for test in junit.parse_report(report)]
     assert messages == ["error: refused", "", "no such file"]
+
+
+def test_reporters_keep_the_users_tox_overrides(tmp_path: Path) -> None:
+    (tree := tmp_path / "tree").mkdir()
+    variables = PYTHON.install_reporters(make_reporter_env(tree), {"TOX_OVERRIDE": "a.b=c"})
+    assert variables["TOX_OVERRIDE"].startswith("a.b=c;testenv.pass_env+=")

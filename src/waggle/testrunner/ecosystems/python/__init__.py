@@ -240,8 +240,8 @@ class _Python(Ecosystem):
         wrapper = os.path.join(HERE, "before-python")
         reporter_env.install_wrapper(environ, wrapper, "python", "python3", "pytest")
         path, options = environ.get("PYTHONPATH"), environ.get("PYTEST_ADDOPTS", "")
-        tox_override = environ.get("TOX_OVERRIDE")
-        tox_override = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
+        overrides = environ.get("TOX_OVERRIDE")
+        forwarding = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
         return {
             "EXAM_PYTHON": directory,
             "PYTHONPATH": f"{directory}{os.pathsep}{path}" if path else directory,
@@ -249,7 +249,7 @@ class _Python(Ecosystem):
                 f"-p waggle_pytest --continue-on-collection-errors {options}".rstrip()
             ),
             "PYTEST_CURRENT_TEST": "",  # waggle itself may be run by a test
-            "TOX_OVERRIDE": f"{tox_override};{tox_override}" if tox_override else tox_override,
+            "TOX_OVERRIDE": f"{overrides};{forwarding}" if overrides else forwarding,
         }
 
     expected_value_finder = EXPECTED_VALUE_FINDER
