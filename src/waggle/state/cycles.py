@@ -6,12 +6,15 @@ import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from graphlib import CycleError, TopologicalSorter
+from typing import TypeVar
 
 from waggle.state.task_lists import list_blocked_task_ids, list_blockers
 
 VISITS_MAX = 1000
 """The number of blocked tasks that one cycle search visits."""
+T = TypeVar("T")
 
 
 def find_cycle_through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
@@ -19,15 +22,20 @@ def find_cycle_through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
 
     The result is empty if there is no cycle among its first `VISITS_MAX` transitive dependencies.
     """
-    predecessors: dict[str, str] = {}
-    queue = deque([task])
-    while queue and len(predecessors) < VISITS_MAX:
+    return find_shortest_cycle(task, partial(list_blockers, db))
+
+
+def find_shortest_cycle(start: T, get_blockers: Callable[[T], Iterable[T]]) -> tuple[T, ...]:
+    """Return the shortest cycle from `start` among `VISITS_MAX` of its blockers, or ()."""
+    paths: dict[T, tuple[T, ...]] = {start: (start,)}
+    queue = deque([start])
+    while queue and len(paths) <= VISITS_MAX:
         current = queue.popleft()
-        for blocker in list_blockers(db, current):
-            if blocker == task:
-                return _reconstruct_path(predecessors, current)
-            if blocker not in predecessors:
-                predecessors[blocker] = current
+        for blocker in get_blockers(current):
+            if blocker == start:
+                return paths[current]
+            if blocker not in paths:
+                paths[blocker] = (*paths[current], blocker)
                 queue.append(blocker)
     return ()
 
@@ -44,38 +52,23 @@ def find_tasks_behind_cycles(db: sqlite3.Connection) -> set[str]:
     return remaining
 
 
-def _reconstruct_path(predecessors: dict[str, str], last: str) -> tuple[str, ...]:
-    path = [last]
-    while path[-1] in predecessors:
-        path.append(predecessors[path[-1]])
-    return tuple(reversed(path))
-
-
 def find_cycles(db: sqlite3.Connection) -> list[tuple[str, ...]]:
     """Return dependency cycles, each starting at its lowest task id.
 
     Only the first `VISITS_MAX` blocked tasks are searched. Of several cycles that share tasks, at
     least one is returned, but not necessarily all.
     """
-    return sorted(
-        set(
-            _iter_cycles(
-                list_blocked_task_ids(db, VISITS_MAX), lambda task: list_blockers(db, task)
-            )
-        )
-    )
+    return sorted(set(_iter_cycles(db)))
 
 
-def _iter_cycles(
-    roots: Iterable[str], get_blockers: Callable[[str], Iterable[str]]
-) -> Iterator[tuple[str, ...]]:
+def _iter_cycles(db: sqlite3.Connection) -> Iterator[tuple[str, ...]]:
     """Search depth first and yield the cycles that back edges close."""
     finished: set[str] = set()
-    for root in roots:
+    for root in list_blocked_task_ids(db, VISITS_MAX):
         if root in finished:
             continue
         path, path_index = [root], {root: 0}
-        iterators = [iter(get_blockers(root))]
+        iterators = [iter(list_blockers(db, root))]
         while path:
             blocker = next(iterators[-1], None)
             if blocker is None or len(finished) + len(path) > VISITS_MAX:
@@ -89,4 +82,4 @@ def _iter_cycles(
             elif blocker not in finished:
                 path_index[blocker] = len(path)
                 path.append(blocker)
-                iterators.append(iter(get_blockers(blocker)))
+                iterators.append(iter(list_blockers(db, blocker)))

@@ -9,7 +9,7 @@ removed task therefore restores it. The edits of invited workers apply only with
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 
 import msgspec
@@ -27,7 +27,7 @@ from waggle.state.task_entries import (
 )
 from waggle.utils.ids import get_writer_replica
 from waggle.view.pools import is_enrolled
-from waggle.view.view import Tables
+from waggle.view.view import Tables, encode_json_array
 
 
 class FieldWrite(Struct, frozen=True, order=True):
@@ -59,8 +59,6 @@ DIGESTS: Mapping[str, str] = {
     **_FIELDS.digest_queries_by_table,
     "task_removed": "SELECT * FROM task_removed ORDER BY task, id, by",
 }
-SQL_PARAMETERS_MAX = 500
-"""The number of values in one SQLite query."""
 
 
 def fold_edits(tables: Tables, entries: Iterable[tuple[Entry, TaskEdit]]) -> set[str]:
@@ -103,11 +101,8 @@ def build_removed_by_sql(devices: str) -> str:
 
 def filter_modified_tasks(db: sqlite3.Connection, tasks: Sequence[str]) -> set[str]:
     """Return those of `tasks` that were edited or removed, even if their add has not arrived."""
-    removed = set(
-        iter_chunked_in_query_values(
-            db, "SELECT DISTINCT task FROM task_removed WHERE task IN", tasks
-        )
-    )
+    query = "SELECT task FROM task_removed WHERE task IN (SELECT value FROM json_each(?))"
+    removed = {task for (task,) in db.execute(query, (encode_json_array(tasks),))}
     return removed | _FIELDS.filter_written_subjects(db, tasks)
 
 
@@ -127,19 +122,6 @@ def read_sole_edits(
         else write
         for (task, field), write in _FIELDS.read_sole_writes(db, fields).items()
     }
-
-
-def iter_chunked_in_query_values(
-    db: sqlite3.Connection, query: str, values: Iterable[str]
-) -> Iterator[str]:
-    """Yield the first column of a query that ends in `IN`, for any number of values."""
-    all_values = list(values)
-    for start in range(0, len(all_values), SQL_PARAMETERS_MAX):
-        chunk = all_values[start : start + SQL_PARAMETERS_MAX]
-        placeholders = ",".join("?" * len(chunk))
-        yield from (
-            first_column for (first_column,) in db.execute(f"{query} ({placeholders})", chunk)
-        )
 
 
 def read_edited_fields(

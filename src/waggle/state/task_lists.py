@@ -8,7 +8,6 @@ from contextlib import closing
 from typing import Literal
 
 from waggle.state import claims
-from waggle.state.fields import SQL_PARAMETERS_MAX
 from waggle.state.forge_entries import ForgeTask
 from waggle.state.task_entries import State
 from waggle.state.tasks import BLOCKED, COLUMNS, READY, STUCK, Task, row_to_task
@@ -56,7 +55,7 @@ def list_ready_tasks(
     tasks: list[Task] = []
     with closing(db.execute(query, labels)) as rows:
         while limit < 0 or len(tasks) < limit:
-            chunk = rows.fetchmany(SQL_PARAMETERS_MAX if limit < 0 else limit)
+            chunk = rows.fetchmany(limit) if limit >= 0 else rows.fetchall()
             if not chunk:
                 break
             claimed = claims.filter_claimed_tasks(db, [row[0] for row in chunk], now_ms)

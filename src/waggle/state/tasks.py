@@ -20,7 +20,6 @@ from waggle.state.fields import (
     Fields,
     FieldWrite,
     find_edits_surviving_removal,
-    iter_chunked_in_query_values,
     read_edited_fields,
 )
 from waggle.state.forge_entries import ForgeTask
@@ -381,7 +380,8 @@ def insert_tasks(
     Returns those of them whose edits or removals arrived before the add.
     """
     by_id = {entry.id: (entry, body) for entry, body in entries}
-    existing_ids = set(iter_chunked_in_query_values(db, "SELECT id FROM task WHERE id IN", by_id))
+    query = "SELECT id FROM task WHERE id IN (SELECT value FROM json_each(?))"
+    existing_ids = {task for (task,) in db.execute(query, (encode_json_array(by_id),))}
     new_entries = [pair for pair in by_id.values() if pair[0].id not in existing_ids]
     (last_number,) = db.execute("SELECT coalesce(max(n), 0) FROM task").fetchone()
     rows, deps, labels, stem_rows = [], [], [], []
@@ -484,11 +484,8 @@ def recount_blockers(db: sqlite3.Connection, changes: TaskChanges) -> None:
     was done, or is unknown is also counted as `gone`, because that wait never ends unless someone
     intervenes.
     """
-    waiting = set(
-        iter_chunked_in_query_values(
-            db, "SELECT DISTINCT task FROM task_dep WHERE needs IN", changes.blocking
-        )
-    )
+    query = "SELECT task FROM task_dep WHERE needs IN (SELECT value FROM json_each(?))"
+    waiting = {task for (task,) in db.execute(query, (encode_json_array(changes.blocking),))}
     db.executemany(
         """UPDATE task SET (blockers, gone) = (
           SELECT count(*) FILTER (WHERE o.state IS NOT 'done'),
