@@ -19,6 +19,7 @@ from waggle.log.entry import Entry, map_references_to_original_ids
 from waggle.logstore.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
 from waggle.utils.clock import is_in_future
 from waggle.view import trust
+from waggle.view.accepted_vector import set_accepted_head
 from waggle.view.trust import (
     LogScan,
     TrustDecisions,
@@ -505,7 +506,7 @@ class ViewUpdater:
             if len(self._unfolded) >= FOLD_BATCH_ENTRIES:
                 self._fold_pending_entries()
             head = self._get_bookkeeping().admitted[replica] = get_head_after(links)
-            self.view.set_accepted_head(replica, head)
+            set_accepted_head(self.view.db, replica, head.seq, head.id, head.at)
 
     def _fold_pending_entries(self) -> None:
         entries, self._unfolded = self._unfolded, []

@@ -34,15 +34,13 @@ from waggle.view import accepted_vector, pools, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
 VIEW_DIR = "view"
-INTERN_CACHE_MAX = 1 << 16
-"""The number of interned names that a process caches in memory."""
 READ_CACHE_KIB = 4 * 1024
 """SQLite's page cache for a connection that mostly reads. A worker has several of those."""
 FOLD_CACHE_KIB = 64 * 1024
 """The page cache after FOLD_CACHE_ENTRIES_MIN entries. Folding touches pages in random order."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
-_VERSION = 6
+_VERSION = 7
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
@@ -82,20 +80,17 @@ class Tables:
         """All operators, including delegated ones that are not in the store's settings."""
         self._configured_operators = operators
         self._intern_cache: dict[str, int] = {}
-        self._generation: tuple[int, str] | None = None
 
     def intern_name(self, text: str) -> int:
         """Return the number for `text`, assigning one if it is new."""
-        name_id = self._intern_cache.get(text)
-        if name_id is None:
-            cursor = self.db.execute("INSERT OR IGNORE INTO name(text) VALUES(?)", (text,))
-            name_id = cursor.lastrowid if cursor.rowcount else None
-            if name_id is None:
-                (name_id,) = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
-            if len(self._intern_cache) >= INTERN_CACHE_MAX:
-                self._intern_cache.clear()
-            self._intern_cache[text] = name_id
-        return name_id
+        if text not in self._intern_cache:
+            row = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
+            self._intern_cache[text] = (
+                row[0]
+                if row
+                else self.db.execute("INSERT INTO name(text) VALUES(?)", (text,)).lastrowid or 0
+            )
+        return self._intern_cache[text]
 
     def is_signed_by_operator(self, statement: SignedStatement, payload: bytes) -> bool:
         """Return whether an operator signed `statement`. `waggle log` shows it either way."""
@@ -110,17 +105,8 @@ class Tables:
         return before != self.operators
 
     def clear_intern_cache(self) -> None:
-        """Clear the cache of interned names after a rollback or after the view was cleared."""
+        """Forget the interned names, which a rollback or another process may have changed."""
         self._intern_cache.clear()
-
-    def refresh_caches(self) -> None:
-        """Reload state that another process may have changed. Call this within a transaction."""
-        (schema,) = self.db.execute("PRAGMA schema_version").fetchone()
-        (cleared,) = self.db.execute("SELECT value FROM meta WHERE name='cleared'").fetchone()
-        if self._generation != (schema, cleared):
-            self._generation = (schema, cleared)
-            self.clear_intern_cache()
-        self.refresh_operators()
 
 
 class Fold(Protocol):
@@ -219,9 +205,7 @@ class Decoders:
         return self._decoders.get(kind)
 
     def __getitem__(self, kind: str) -> Callable[[bytes], Body]:
-        if kind not in self._decoders:
-            self.get(kind)
-        return self._decoders[kind]
+        return self.get(kind) or self._decoders[kind]  # raises KeyError for an unknown kind
 
 
 class View:
@@ -254,8 +238,6 @@ class View:
         ).open(copy=copy)
         self.tables = Tables(self.db, space, operators)
         self._folded_count = 0
-        self._data_version: int | None = None
-        """SQLite's data_version at the last transaction, or None if that failed."""
 
     def _ensure_schema(self, db: sqlite3.Connection) -> None:
         """Create the tables, replacing any that belong to another version."""
@@ -284,8 +266,7 @@ class View:
         ):
             for statement in split_sql_statements(schema):
                 db.execute(statement)
-        meta = [("version", self.version), ("cleared", "0")]
-        db.executemany("INSERT INTO meta VALUES(?,?)", meta)
+        db.execute("INSERT INTO meta VALUES('version', ?)", (self.version,))
 
     def is_schema_current(self) -> bool:
         """Return whether the tables still belong to this version.
@@ -309,19 +290,11 @@ class View:
     @contextmanager
     def transaction(self) -> Iterator[Tables]:
         """Yield the tables in a transaction that is rolled back on any error."""
-        try:
-            with open_transaction(self.db, self.path):
-                data_version, _ = self.get_data_version()
-                if data_version != self._data_version:
-                    if not self.is_schema_current():
-                        self._recreate_tables(self.db)
-                    self.tables.refresh_caches()
-                    self._data_version = data_version
-                yield self.tables
-        except BaseException:
-            self.tables.clear_intern_cache()
-            self._data_version = None
-            raise
+        with open_transaction(self.db, self.path):
+            if not self.is_schema_current():
+                self._recreate_tables(self.db)
+            self.tables.refresh_operators()
+            yield self.tables
 
     def get_accepted_heads(self) -> dict[str, Head]:
         rows = accepted_vector.iter_accepted_heads(self.db)
@@ -331,10 +304,6 @@ class View:
 
     def get_latest_timestamp(self) -> int:
         return accepted_vector.get_latest_timestamp(self.db)
-
-    def set_accepted_head(self, replica: str, head: Head) -> None:
-        """Advance the accepted vector, in the transaction that folded the entries up to `head`."""
-        accepted_vector.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
 
     def get_reappended_ids(self) -> dict[str, str]:
         """Map the id of each entry that was appended again to its original id."""
@@ -357,8 +326,7 @@ class View:
         for table in plain_tables:
             if table != "meta":
                 self.db.execute(f'DELETE FROM "{table}"')
-        self.db.execute("UPDATE meta SET value = value + 1 WHERE name='cleared'")
-        self.tables.refresh_caches()
+        self.tables.refresh_operators()
 
     def fold_entries(self, entries: Sequence[Entry]) -> None:
         """Pass a batch of entries to the folds. Call this within a transaction.
@@ -386,7 +354,6 @@ class View:
             if not _is_error_caused_by_entry(error):
                 raise  # rolls back the whole transaction, leaving the view unchanged
             self.db.execute("ROLLBACK TO batch")
-            self.tables.clear_intern_cache()
             if len(entries) == 1:
                 self.record_skipped(entries[0].replica, entries[0].seq, entries[0].body.KIND, error)
             else:
@@ -410,6 +377,7 @@ class View:
         if self._folded_count < FOLD_CACHE_ENTRIES_MIN <= self._folded_count + len(entries):
             self.db.execute(f"PRAGMA cache_size=-{FOLD_CACHE_KIB}")
         self._folded_count += len(entries)
+        self.tables.clear_intern_cache()
         by_kind: dict[type[Body], list[Entry]] = {}
         enrolled = pools.filter_enrolled(self.db, {entry.replica for entry in entries})
         for entry in entries:
