@@ -19,6 +19,7 @@ import socket
 import struct
 import sys
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from waggle.broker.client import REQUEST_BYTES_MAX, RUN_LOCALLY
@@ -44,58 +45,30 @@ class BrokerServer:
         self._space_handle: SpaceHandle | None = None
         self._connection_counts: dict[int, int] = {}
         """The number of open connections of each run, by slot."""
-        self._servers: list[asyncio.Server] = []
         self._preload_task: asyncio.Task[object] | None = None
 
     async def serve(self, control: socket.socket) -> None:
         """Listen on a socket for each run that the race registers, until the race ends."""
-        control.settimeout(0)
-        finished = asyncio.Event()
-        registrations: asyncio.Queue[tuple[bytes, list[int]]] = asyncio.Queue()
-
-        def receive_registration() -> None:
-            try:
-                data, fds, _, _ = socket.recv_fds(control, MESSAGE_BYTES_MAX, 1)
-            except ConnectionError:
-                data, fds = b"", []  # the race was killed
-            if data:
-                registrations.put_nowait((data, fds))
-                with contextlib.suppress(OSError):  # the race has ended
-                    control.send(b".")  # lets the race close its copy of the socket
-            else:
-                loop.remove_reader(control)
-                finished.set()
-
-        loop = asyncio.get_running_loop()
-        loop.add_reader(control, receive_registration)
-        listen_task = asyncio.create_task(self._start_listeners(registrations))
-        await finished.wait()
-        listen_task.cancel()
-        for server in self._servers:
-            server.close()
+        control.settimeout(None)
+        receive = partial(socket.recv_fds, control, MESSAGE_BYTES_MAX, 1)
+        # The connection fails if the race is killed.
+        with contextlib.ExitStack() as servers, contextlib.suppress(ConnectionError):
+            while (message := await asyncio.to_thread(receive))[0]:
+                data, (fd,), _, _ = message
+                control.send(b".")  # lets the race close its copy of the socket
+                server = await self._start_listener(json.loads(data), fd)
+                servers.callback(server.close)
         if self._space_handle is not None:
             self._space_handle.close()
 
-    async def _start_listeners(self, registrations: asyncio.Queue[tuple[bytes, list[int]]]) -> None:
-        while True:
-            data, (fd,) = await registrations.get()
-            registration = json.loads(data)
-            if registration["expected"] and self._preload_task is None:
-                self._preload_task = asyncio.create_task(asyncio.to_thread(_preload_modules))
-            fields: dict[str, Any] = registration["guest"]
-
-            async def on_connection(
-                reader: asyncio.StreamReader,
-                writer: asyncio.StreamWriter,
-                fields: dict[str, Any] = fields,
-            ) -> None:
-                await self._handle_connection(fields, reader, writer)
-
-            listener = socket.socket(fileno=fd)
-            server = await asyncio.start_unix_server(
-                on_connection, sock=listener, limit=REQUEST_BYTES_MAX
-            )
-            self._servers.append(server)
+    async def _start_listener(self, registration: dict[str, Any], fd: int) -> asyncio.Server:
+        if registration["expected"] and self._preload_task is None:
+            self._preload_task = asyncio.create_task(asyncio.to_thread(_preload_modules))
+        return await asyncio.start_unix_server(
+            partial(self._handle_connection, registration["guest"]),
+            sock=socket.socket(fileno=fd),
+            limit=REQUEST_BYTES_MAX,
+        )
 
     async def _handle_connection(
         self, fields: dict[str, Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
