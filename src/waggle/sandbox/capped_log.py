@@ -10,10 +10,9 @@ import contextlib
 import ctypes
 import os
 import re
-import shutil
 import struct
 import sys
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
 from waggle.utils.clock import OUTPUT_BYTES_MAX
 
@@ -62,29 +61,11 @@ def truncate_middle(log_path: str) -> None:
 
     Call this only when nothing writes to the log. Open readers continue to see the old file.
     """
-    # The file does not exist if nothing was printed yet.
-    with contextlib.suppress(FileNotFoundError), open(log_path, "rb") as source:
-        size = os.fstat(source.fileno()).st_size
-        if size <= OUTPUT_BYTES_MAX:
-            return
-        with open(f"{log_path}.new", "wb", opener=_open_private) as target:
-            _copy_bytes(source, target, KEPT_END_BYTES)
-            old_marker, omitted = (
-                _TRUNCATION_MARKER.match(source.read(MARKER_BYTES)),
-                size - 2 * KEPT_END_BYTES,
-            )
-            if old_marker:  # a resumed agent's log was already truncated once
-                omitted += int(old_marker[1]) - len(old_marker[0])
-            target.write(b"\n[waggle left out %d bytes here]\n" % omitted)
-            source.seek(size - KEPT_END_BYTES)
-            shutil.copyfileobj(source, target)
-        os.replace(f"{log_path}.new", log_path)
-
-
-def _copy_bytes(source: IO[bytes], sink: IO[bytes], size: int) -> None:
-    while size and (chunk := source.read(min(size, 1 << 20))):
-        sink.write(chunk)
-        size -= len(chunk)
+    with contextlib.suppress(FileNotFoundError):  # nothing was printed yet
+        if os.path.getsize(log_path) > OUTPUT_BYTES_MAX:
+            with open(f"{log_path}.new", "wb", opener=_open_private) as target:
+                target.write(read_capped_log(log_path))
+            os.replace(f"{log_path}.new", log_path)
 
 
 def _open_private(path: str, flags: int) -> int:
@@ -98,9 +79,12 @@ def read_capped_log(log_path: str) -> bytes:
             size = os.fstat(file.fileno()).st_size
             if size <= OUTPUT_BYTES_MAX:
                 return file.read()
-            head = file.read(KEPT_END_BYTES)
+            head, omitted = file.read(KEPT_END_BYTES), size - 2 * KEPT_END_BYTES
+            # A resumed agent's log was already truncated once.
+            if old_marker := _TRUNCATION_MARKER.match(file.read(MARKER_BYTES)):
+                omitted += int(old_marker[1]) - len(old_marker[0])
             file.seek(size - KEPT_END_BYTES)
-            marker = b"\n[waggle left out %d bytes here]\n" % (size - 2 * KEPT_END_BYTES)
+            marker = b"\n[waggle left out %d bytes here]\n" % omitted
             return head + marker + file.read(KEPT_END_BYTES)
     except FileNotFoundError:
         return b""
