@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
+from itertools import accumulate
 
 import msgspec
 from msgspec import Struct
@@ -100,14 +101,8 @@ def _decode_checked_envelope(line: bytes) -> Envelope:
 
 
 def _measure_nesting_depth(line: bytes) -> int:
-    depth = deepest = 0
-    for byte in _JSON_STRING.sub(b"", line):
-        if byte in b"[{":
-            depth += 1
-            deepest = max(deepest, depth)
-        elif byte in b"]}":
-            depth -= 1
-    return deepest
+    steps = ((byte in b"[{") - (byte in b"]}") for byte in _JSON_STRING.sub(b"", line))
+    return max(accumulate(steps, initial=0))
 
 
 def count_links_before_future(links: Sequence[Link], wall_ms: int) -> int:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache, partial
+from functools import partial
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -147,15 +147,9 @@ def decode_envelope(line: bytes) -> Envelope:
     if len(line) > ENTRY_BYTES_MAX or _NEWLINE in line:
         raise msgspec.ValidationError("the line exceeds the entry size limit or contains a newline")
     parsed = decode_json(line, Envelope)
-    if not _is_valid_kind(parsed.kind):
+    if not _KIND_PATTERN.fullmatch(parsed.kind):
         raise msgspec.ValidationError(f"{parsed.kind!r} is not a kind of the form `word.word`")
     return parsed
-
-
-@lru_cache(maxsize=256)
-def _is_valid_kind(text: str) -> bool:
-    """Return whether `text` is a well-formed kind. Cached, because logs have few kinds."""
-    return _KIND_PATTERN.fullmatch(text) is not None
 
 
 def get_body_fields(body: Body) -> dict[str, object]:

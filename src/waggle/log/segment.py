@@ -11,6 +11,7 @@ same commit id.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from msgspec import Struct
@@ -39,10 +40,7 @@ def format_segment_message(statement: SegmentStatement, kinds: Sequence[str]) ->
 
     `kinds` lists the kind of each entry in the segment.
     """
-    counts: dict[str, int] = {}
-    for kind in kinds:
-        counts[kind] = counts.get(kind, 0) + 1
-    summary = ", ".join(f"{count} {kind}" for kind, count in sorted(counts.items())[:6])
+    summary = ", ".join(f"{count} {kind}" for kind, count in sorted(Counter(kinds).items())[:6])
     fields = "\n".join(f"{name}: {getattr(statement, name)}" for name in _STATEMENT_FIELDS)
     return f"waggle {statement.first}-{statement.last}: {summary}\n\n{fields}\n"
 

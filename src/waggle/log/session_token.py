@@ -12,8 +12,9 @@ entries, so a log that was forked or rewritten from a backup is never mistaken f
 
 from __future__ import annotations
 
-import binascii
+import base64
 from collections.abc import Mapping
+from contextlib import suppress
 
 from waggle.errors import WaggleError
 from waggle.utils.ids import REPLICA_CHARS
@@ -38,33 +39,23 @@ def encode_token(vector: Mapping[str, tuple[int, str]]) -> str:
         for replica, (seq, entry_id) in sorted(vector.items())
         if seq
     ]
-    text = binascii.b2a_base64(b"".join(rows), newline=False).decode().rstrip("=")
-    return TOKEN_PREFIX + text.replace("+", "-").replace("/", "_")
+    return TOKEN_PREFIX + base64.urlsafe_b64encode(b"".join(rows)).decode().rstrip("=")
 
 
 def decode_token(token: str) -> dict[str, tuple[int, str]]:
     """Decode a token into its vector, or raise `invalid`."""
-    text = token.removeprefix(TOKEN_PREFIX).replace("-", "+").replace("_", "/")
-    try:
-        data = binascii.a2b_base64(text + "=" * (-len(text) % 4), strict_mode=True) if text else b""
-    except (binascii.Error, ValueError) as error:
-        raise _make_invalid_token_error(token) from error
-    count, rest = divmod(len(data), _ROW_BYTES)
-    if rest or count > LOGS_MAX or not token.startswith(TOKEN_PREFIX):
-        raise _make_invalid_token_error(token)
     vector: dict[str, tuple[int, str]] = {}
-    for offset in range(0, len(data), _ROW_BYTES):
-        row = data[offset : offset + _ROW_BYTES]
-        seq = int.from_bytes(row[_REPLICA_BYTES:-_ID_PREFIX_BYTES], "big")
-        vector[row[:_REPLICA_BYTES].hex()] = (seq, row[-_ID_PREFIX_BYTES:].hex())
-    if len(vector) != count or encode_token(vector) != token:
-        raise _make_invalid_token_error(token)
+    with suppress(ValueError):
+        data = base64.urlsafe_b64decode(token.removeprefix(TOKEN_PREFIX) + "==")
+        for offset in range(0, len(data), _ROW_BYTES):
+            row = data[offset : offset + _ROW_BYTES]
+            seq = int.from_bytes(row[_REPLICA_BYTES:-_ID_PREFIX_BYTES], "big")
+            vector[row[:_REPLICA_BYTES].hex()] = (seq, row[-_ID_PREFIX_BYTES:].hex())
+    # A vector has only one token, so this detects every kind of damage to the format.
+    if len(vector) > LOGS_MAX or encode_token(vector) != token:
+        raise WaggleError(
+            "invalid",
+            f"{token[:40]!r} is not a valid session token",
+            "Pass the complete token, as printed by a write with --json or a read with --token.",
+        )
     return vector
-
-
-def _make_invalid_token_error(token: str) -> WaggleError:
-    return WaggleError(
-        "invalid",
-        f"{token[:40]!r} is not a valid session token",
-        "Pass the complete token, as printed by a write with --json or a read with --token.",
-    )
