@@ -412,9 +412,7 @@ class _Verifier:
         """Report why each rejected log that is kept for inspection fails verification."""
         for name, oid in list_private_refs(self.objects.refs, "refused", self.space).items():
             replica = name.split(",")[2]
-            for part in self.logs.walk_forward(
-                oid, self.space, replica, make_initial_head(self.space, replica)
-            ):
+            for part in self.logs.walk_forward(oid, self.space, replica):
                 if isinstance(part, Refusal):
                     reason = f"rejected, and kept under {name}: {part.reason}"
                     self.report.add(replica, part.seq, reason, "note")
@@ -431,19 +429,12 @@ class _Verifier:
 
     # --- forks -----------------------------------------------------------------------------
 
-    def _iter_links(self, replica: str, oid: str) -> Iterator[tuple[str, Link]]:
-        for part in self.logs.walk_forward(
-            oid, self.space, replica, make_initial_head(self.space, replica)
-        ):
-            if isinstance(part, Refusal):
-                return
-            for link in part[1]:
-                yield part[0], link
-
     def _detect_fork(self, replica: str, main_tip: str, other_tip: str) -> None:
         """Compare another tip of a log with its main one. A differing id proves a fork."""
         pairs = zip(
-            self._iter_links(replica, main_tip), self._iter_links(replica, other_tip), strict=False
+            self.logs.iter_valid_links(main_tip, self.space, replica),
+            self.logs.iter_valid_links(other_tip, self.space, replica),
+            strict=False,
         )
         for (segment, link), (other_segment, other_link) in pairs:
             if link.id != other_link.id:
@@ -455,8 +446,6 @@ class _Verifier:
                 )
                 self.report.forks.append(fork)
                 return
-        for part in self.logs.walk_forward(
-            other_tip, self.space, replica, make_initial_head(self.space, replica)
-        ):
+        for part in self.logs.walk_forward(other_tip, self.space, replica):
             if isinstance(part, Refusal):
                 self.report.add(replica, part.seq, part.reason)

@@ -17,7 +17,6 @@ from waggle.sandbox.network import gateway
 from waggle.sandbox.services import checks, host
 from waggle.state.tasks import Task
 from waggle.utils.files import read_file, write_private_file
-from waggle.workqueue.integration import target
 from waggle.workqueue.settings import policy
 from waggle.worktree import commits
 
@@ -41,7 +40,7 @@ def resolve_allowed_hosts(
 
 def find_head_commit(context: Context) -> str:
     """Return the user's last commit, or "" if there is none."""
-    return target.find_commit(Git(context.cwd_repository.git_dir), "HEAD")
+    return Git(context.cwd_repository.git_dir).find_commit("HEAD")
 
 
 def read_checkout_file(context: Context) -> bytes:

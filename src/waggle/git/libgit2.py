@@ -17,7 +17,7 @@ from __future__ import annotations
 import os
 import re
 import zlib
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from hashlib import sha1
 from typing import TYPE_CHECKING, cast
@@ -126,8 +126,7 @@ class LibgitRefs:
             self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
 
     def delete_refs(self, names: Sequence[str]) -> None:
-        script = "".join(f"delete {name}\n" for name in names)
-        self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
+        self.set_refs(dict.fromkeys(names, ZERO_OID))
 
     def _get_ref_path(self, name: str) -> str:
         return os.path.join(self._common_dir, *name.split("/"))
@@ -330,8 +329,7 @@ class Objects(Repo):
 
     def is_ancestor(self, older: str, newer: str) -> bool:
         """Return whether `older` is `newer` or one of its ancestors in this repository."""
-        args = ("merge-base", "--is-ancestor", older, newer)
-        return self.git.run_with_status(*args, ok_statuses=(0, 1, 128))[0] == 0
+        return self.git.is_ancestor(older, newer)
 
     def measure_new_objects(self, newest: Sequence[str], older: Sequence[str] = ()) -> int | None:
         """Return the disk usage of objects reachable from `newest`, not `older` or local refs.
@@ -359,18 +357,10 @@ class Objects(Repo):
         excluded = [
             oid for oid in dict.fromkeys([*waggle_tips, *older]) if self.is_object_readable(oid)
         ]
-        excluded += self._filter_present_objects(
-            {oid for oid, name in rows if not name.startswith(b"refs/waggle")}
+        excluded += self.git.filter_present_objects(
+            {oid.decode() for oid, name in rows if not name.startswith(b"refs/waggle")}
         )
         return "\n".join((*commits, *(f"^{oid}" for oid in excluded))).encode()
-
-    def _filter_present_objects(self, oids: Collection[bytes]) -> list[str]:
-        """Return the objects that exist, in one batch since a project may have a tag per build."""
-        query = b"".join(b"%s\n" % oid for oid in oids)
-        output = self.git.run("cat-file", "--batch-check", "--buffer", data=query) if oids else b""
-        return [
-            row.split()[0] for row in output.decode().splitlines() if not row.endswith("missing")
-        ]
 
     def list_unpublished_commits(
         self, commits: Sequence[str], excluded: Sequence[str] = ()

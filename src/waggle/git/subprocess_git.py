@@ -11,7 +11,7 @@ import contextlib
 import errno
 import os
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from waggle.errors import DamagedError, EnvironmentError, WaggleError  # noqa: A004
 from waggle.git.locate import find_repository
@@ -306,16 +306,37 @@ class Git:
             .rstrip("\n")
         )
 
-    def resolve_commit(self, revision: str) -> str:
-        """Return the id of the commit that `revision` names, or raise `not_found`."""
+    def filter_present_objects(self, oids: Collection[str]) -> set[str]:
+        """Return those of `oids` that exist in this repository, using one process for all."""
+        if not oids:
+            return set()
+        query = "".join(f"{oid}\n" for oid in oids).encode()
+        # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
+        stdout = self.run(
+            "cat-file", "--batch-check", "--buffer",
+            data=query, env={"GIT_NO_LAZY_FETCH": "1"}, ok_statuses=(0, 128),
+        )  # fmt: skip
+        return {row[:40].decode() for row in stdout.splitlines() if not row.endswith(b" missing")}
+
+    def is_ancestor(self, older: str, newer: str) -> bool:
+        """Return whether `older` is `newer` or one of its ancestors in this repository."""
+        args = ("merge-base", "--is-ancestor", older, newer)
+        return self.run_with_status(*args, ok_statuses=(0, 1, 128))[0] == 0
+
+    def find_commit(self, revision: str) -> str:
+        """Return the id of the commit that `revision` names, or "" if there is none."""
         status, stdout = self.run_with_status(
             "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}",
             ok_statuses=(0, 1, 128),
         )  # fmt: skip
-        if status:
-            raise WaggleError(
-                "not_found",
-                f"git cannot find the commit {revision[:200]!r}",
-                "Use a branch, tag or commit id that `git log` shows.",
-            )
-        return stdout.decode().strip()
+        return "" if status else stdout.decode().strip()
+
+    def resolve_commit(self, revision: str) -> str:
+        """Return the id of the commit that `revision` names, or raise `not_found`."""
+        if commit := self.find_commit(revision):
+            return commit
+        raise WaggleError(
+            "not_found",
+            f"git cannot find the commit {revision[:200]!r}",
+            "Use a branch, tag or commit id that `git log` shows.",
+        )

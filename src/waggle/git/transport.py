@@ -9,7 +9,6 @@ hooks do not run.
 from __future__ import annotations
 
 import os
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -212,7 +211,6 @@ class Transport:
         self._git = Git(common_dir, environ=build_noninteractive_env(environ))
         self._timeout_s = timeout_s
         self._jobs: set[Job] = set()
-        self._lock = threading.Lock()
         self._cancelled = False
 
     def fetch(
@@ -292,31 +290,14 @@ class Transport:
         unchanged_oids = [
             planned.refs[name] for name in names if before.refs.get(name) == planned.refs[name]
         ]
-        present_oids = (
-            self._filter_present_objects(unchanged_oids) if unchanged_oids else frozenset()
-        )
+        present_oids = self._git.filter_present_objects(unchanged_oids)
         return [name for name in names if planned.refs[name] not in present_oids]
-
-    def _filter_present_objects(self, oids: Sequence[str]) -> frozenset[str]:
-        """Return the objects among `oids` that exist in this repository."""
-        query = "".join(f"{oid}\n" for oid in oids).encode()
-        # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
-        stdout = self._git.run_with_status(
-            "cat-file",
-            "--batch-check",
-            data=query,
-            env={"GIT_NO_LAZY_FETCH": "1"},
-            ok_statuses=(0, 128),
-        )[1]
-        return frozenset(
-            row[:40].decode() for row in stdout.splitlines() if not row.endswith(b" missing")
-        )
 
     def _fetch_refs(
         self, job: Job, remote: Remote, bytes_max: int, names: Sequence[str]
     ) -> RemoteProblem | None:
         args = (*FETCH_ARGS, "--", remote.location, *names)
-        status, _, stderr = self._run_git(job, remote, args, bytes_max)
+        status, _, stderr = run_remote_command(job, self._git, remote, args, bytes_max)
         failure = None if status == 0 else classify_remote_failure(stderr, status)
         if failure is None or failure.kind != "large":
             return failure
@@ -332,8 +313,11 @@ class Transport:
         self, job: Job, remote: Remote, ref_dirs: Sequence[str]
     ) -> dict[str, str] | RemoteProblem:
         patterns = [f"{ref_dir}*" for ref_dir in ref_dirs]
-        status, stdout, stderr = self._run_git(
-            job, remote, ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns)
+        status, stdout, stderr = run_remote_command(
+            job,
+            self._git,
+            remote,
+            ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns),
         )
         if status != 0:
             return classify_remote_failure(stderr, status)
@@ -371,7 +355,7 @@ class Transport:
     def _push_refs(
         self, job: Job, remote: Remote, args: Sequence[str], wanted: Mapping[str, str]
     ) -> PushResult:
-        status, stdout, stderr = self._run_git(job, remote, args)
+        status, stdout, stderr = run_remote_command(job, self._git, remote, args)
         outcomes = {
             name: RefPushResult(oid=wanted[name], failure=failure)
             for name, failure in parse_push_porcelain(
@@ -397,15 +381,17 @@ class Transport:
         }
         if not blocking_names:
             return False
-        _, stdout, _ = self._run_git(
-            job, remote, ("ls-remote", "--refs", "--", remote.location, *blocking_names)
+        _, stdout, _ = run_remote_command(
+            job, self._git, remote, ("ls-remote", "--refs", "--", remote.location, *blocking_names)
         )
         rows = (row.partition("\t") for row in stdout.decode(errors="replace").split("\n"))
         remote_refs = {name: oid for oid, _, name in rows if name in blocking_names}
         leases = [f"--force-with-lease={name}:{oid}" for name, oid in remote_refs.items()]
         deletions = [f":{name}" for name in remote_refs]
         return bool(deletions) and (
-            self._run_git(job, remote, (*PUSH_ARGS, *leases, "--", remote.location, *deletions))[0]
+            run_remote_command(
+                job, self._git, remote, (*PUSH_ARGS, *leases, "--", remote.location, *deletions)
+            )[0]
             == 0
         )
 
@@ -422,39 +408,31 @@ class Transport:
         """Delete a probe ref (never a log) on the remote and return whether that succeeded."""
         with self._open_job() as job:
             return (
-                self._run_git(job, remote, (*PUSH_ARGS, "--", remote.location, f":{name}")).status
+                run_remote_command(
+                    job, self._git, remote, (*PUSH_ARGS, "--", remote.location, f":{name}")
+                ).status
                 == 0
             )
 
     def cancel(self) -> None:
         """Terminate all running git processes and prevent new ones from starting."""
-        with self._lock:
-            self._cancelled = True
-            jobs = list(self._jobs)
-        for job in jobs:
+        self._cancelled = True
+        for job in self._jobs.copy():
             job.stop()
 
     @contextmanager
     def _open_job(self) -> Iterator[Job]:
         """Yield a job with its own timeout. Raise `interrupted` if `cancel` was called."""
-        job = create_remote_job(self._git, self._timeout_s)
-        with self._lock:
-            if self._cancelled:
-                raise WaggleError(
-                    "interrupted", "the sync was interrupted", "Run `waggle sync` again."
-                )
-            self._jobs.add(job)
-        try:
-            with job:
+        with create_remote_job(self._git, self._timeout_s) as job:
+            self._jobs.add(job)  # before the check, so that `cancel` cannot miss it
+            try:
+                if self._cancelled:
+                    raise WaggleError(
+                        "interrupted", "the sync was interrupted", "Run `waggle sync` again."
+                    )
                 yield job
-        finally:
-            with self._lock:
+            finally:
                 self._jobs.discard(job)
-
-    def _run_git(
-        self, job: Job, remote: Remote, args: Sequence[str], file_bytes_max: int = 0
-    ) -> ProcessResult:
-        return run_remote_command(job, self._git, remote, args, file_bytes_max)
 
 
 REMOTE_JOBS = JobGroup()

@@ -43,7 +43,7 @@ from waggle.utils.parsing import (
     parse_toml,
     read_limited,
 )
-from waggle.utils.process import terminate_process
+from waggle.utils.process import start_once_file_exists, terminate_process
 
 OFFERS_FILE = "effects.toml"
 POLL_INTERVAL_S = 1.0
@@ -297,12 +297,8 @@ def start_coordinator(
     report: Callable[[str], None],
 ) -> Callable[[], None]:
     """Start a thread that coordinates once `effects.toml` exists, and return its stop function."""
-    stopped, offers_path = threading.Event(), os.path.join(store_dir, OFFERS_FILE)
 
-    def run_coordinator() -> None:
-        while not os.path.exists(offers_path):
-            if stopped.wait(POLL_INTERVAL_S):
-                return
+    def run_coordinator(stopped: threading.Event) -> None:
         with closing(open_space()) as space:
             coordinator = Coordinator(space, environ, report)
             while not stopped.wait(POLL_INTERVAL_S):
@@ -318,11 +314,5 @@ def start_coordinator(
                     coordinator.report_once(f"effects are delayed: {error}")
             coordinator.detach()
 
-    thread = threading.Thread(target=run_coordinator, daemon=True)
-    thread.start()
-
-    def stop() -> None:
-        stopped.set()
-        thread.join()
-
-    return stop
+    offers_path = os.path.join(store_dir, OFFERS_FILE)
+    return start_once_file_exists(offers_path, POLL_INTERVAL_S, run_coordinator)

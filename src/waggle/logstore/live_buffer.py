@@ -15,8 +15,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import msgspec
@@ -30,6 +29,7 @@ from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.utils.sqlite import (
     DamagedFileError,
     DisposableDatabase,
+    Transaction,
     make_schema_initializer,
     open_connection,
     translate_sqlite_error,
@@ -193,28 +193,21 @@ class LiveBuffer:
             inode = os.stat(self.path).st_ino
         except OSError:
             return None  # nothing was ever received, or this user cannot read it
+        from urllib.parse import quote  # imported lazily: most stores have no live buffer
+
         # Open read-only, because the last writable connection to close deletes the write-ahead log
         # by name, and by then that name may belong to a new file.
-        db = open_connection(
-            _make_read_only_uri(self.path), uri=True, isolation_level=None, check_same_thread=False
+        db = self._db = open_connection(
+            f"file:{quote(os.fsencode(self.path))}?mode=ro",
+            uri=True,
+            isolation_level=None,
+            check_same_thread=False,
         )
-        try:
-            has_schema = db.execute("PRAGMA user_version").fetchone() == (SCHEMA_VERSION,)
-        except (sqlite3.DatabaseError, UnicodeDecodeError):
-            db.close()
-            raise
-        if not has_schema:
-            db.close()
+        if db.execute("PRAGMA user_version").fetchone() != (SCHEMA_VERSION,):
+            self.close()
             return None
-        self._db, self._inode, self._open_count = db, inode, self._open_count + 1
+        self._inode, self._open_count = inode, self._open_count + 1
         return db
-
-
-def _make_read_only_uri(path: str) -> str:
-    path = os.path.abspath(path)
-    for char in "%?#":  # escape the percent sign first, because the other escapes contain it
-        path = path.replace(char, f"%{ord(char):02x}")
-    return f"file:{path}?mode=ro"
 
 
 # --- writing -------------------------------------------------------------------------------------
@@ -306,33 +299,25 @@ class LiveBufferWriter(LiveBuffer):
         self._inode, self._open_count = os.stat(self.path).st_ino, self._open_count + 1
         return self._db
 
-    @contextmanager
-    def transaction(self) -> Iterator[sqlite3.Connection]:
-        """Yield a connection in a transaction that is rolled back on any error."""
-        self._close_if_replaced()
-        db = self._db or self._open()
-        db.execute("BEGIN IMMEDIATE")
-        try:
-            yield db
-            db.execute("COMMIT")
-        finally:
-            if db.in_transaction:
-                db.execute("ROLLBACK")
+    def _try_transaction(self, transaction: Transaction[T]) -> T:
+        with self._file.translate_errors():
+            self._close_if_replaced()
+            with self._db or self._open() as db:  # commits, or rolls back on any error
+                db.execute("BEGIN IMMEDIATE")
+                return transaction(db)
 
-    def run_with_recovery(self, operation: Callable[[], T]) -> T:
-        """Run `operation`. If the file is corrupt, recreate it and run `operation` again.
+    def run_transaction(self, transaction: Transaction[T]) -> T:
+        """Run a write transaction. If the file is corrupt, recreate it and run that again.
 
         Like the journal, this may raise `environment` or `busy`.
         """
         try:
-            with self._file.translate_errors():
-                return operation()
+            return self._try_transaction(transaction)
         except DamagedFileError:
             self.close()  # Windows cannot delete an open file
             self._file.delete()
         try:
-            with self._file.translate_errors():
-                return operation()
+            return self._try_transaction(transaction)
         except DamagedFileError as error:
             raise WaggleError(
                 "damaged",

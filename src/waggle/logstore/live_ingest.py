@@ -107,7 +107,7 @@ class LiveIngester(LiveBufferWriter):
             )
         tip = tips[0] if tips else None
         try:
-            return self.run_with_recovery(lambda: self._ingest_remote_lines(message, log, tip))
+            return self.run_transaction(lambda db: self._ingest_remote_lines(db, message, log, tip))
         except ForkDetectedError as fork_error:
             return self._record_fork(log, fork_error)
 
@@ -121,25 +121,17 @@ class LiveIngester(LiveBufferWriter):
         if len(tips) > 1:
             self.discard_log(replica)
             return MessageOutcome(status="forked", reason="git has two histories of it")
-
-        def reconcile() -> None:
-            with self.transaction() as db:
-                self._load_log_state(db, log, tips[0] if tips else None)
-
         try:
-            self.run_with_recovery(reconcile)
+            self.run_transaction(
+                lambda db: self._load_log_state(db, log, tips[0] if tips else None)
+            )
         except ForkDetectedError as fork_error:
             return self._record_fork(log, fork_error)
         return None
 
     def discard_log(self, replica: str) -> None:
         """Drop all buffered lines of a log. Errors are the same as for `ingest_message`."""
-
-        def delete_rows() -> None:
-            with self.transaction() as db:
-                self.delete_log(db, replica)
-
-        self.run_with_recovery(delete_rows)
+        self.run_transaction(lambda db: self.delete_log(db, replica))
 
     # --- handling a message ----------------------------------------------------------------------
 
@@ -164,29 +156,28 @@ class LiveIngester(LiveBufferWriter):
         )
 
     def _ingest_remote_lines(
-        self, message: SignedLines, log: LogKey, tip: Tip | None
+        self, db: sqlite3.Connection, message: SignedLines, log: LogKey, tip: Tip | None
     ) -> MessageOutcome:
         head = message.head
-        with self.transaction() as db:
-            state = self._load_log_state(db, log, tip)
-            base, end = state.line_range.base, state.line_range.seq
-            if base <= head.seq <= end and state.get_id_at(head.seq) == head.hash:
-                return MessageOutcome(status="duplicate")
-            try:
-                verify_signed_head(head)
-            except ValueError as error:
-                return _make_refused_outcome(str(error))
-            side = ForkSide(id=head.hash, head=head)
-            if head.seq <= end:
-                state.raise_if_id_conflicts(head.seq, side)
-                return MessageOutcome(status="duplicate")
-            pending_heads = state.list_pending_heads(end + 1, head.seq)
-            if pending_heads and pending_heads[-1][0] == head.seq:
-                raise_if_forked(head.seq, pending_heads[-1][1], side)
-            if message.first > end + 1:
-                self.save_pending_head(db, state, head)
-                return MessageOutcome(status="gap", request_after=end)
-            return self._extend_log(db, state, message, pending_heads)
+        state = self._load_log_state(db, log, tip)
+        base, end = state.line_range.base, state.line_range.seq
+        if base <= head.seq <= end and state.get_id_at(head.seq) == head.hash:
+            return MessageOutcome(status="duplicate")
+        try:
+            verify_signed_head(head)
+        except ValueError as error:
+            return _make_refused_outcome(str(error))
+        side = ForkSide(id=head.hash, head=head)
+        if head.seq <= end:
+            state.raise_if_id_conflicts(head.seq, side)
+            return MessageOutcome(status="duplicate")
+        pending_heads = state.list_pending_heads(end + 1, head.seq)
+        if pending_heads and pending_heads[-1][0] == head.seq:
+            raise_if_forked(head.seq, pending_heads[-1][1], side)
+        if message.first > end + 1:
+            self.save_pending_head(db, state, head)
+            return MessageOutcome(status="gap", request_after=end)
+        return self._extend_log(db, state, message, pending_heads)
 
     def _extend_log(
         self,

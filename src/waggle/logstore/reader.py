@@ -82,7 +82,10 @@ class LogReader:
         if len(ends) > 1:
             logs = self._create_segment_reader()
             oids = [oid for oid, _ in ends if oid is not None]
-            return [logs.read_all_links(oid, self.space, replica).links for oid in oids]
+            return [
+                [link for _, link in logs.iter_valid_links(oid, self.space, replica)]
+                for oid in oids
+            ]
         batches = (
             self.read_batches(replica, ends[0][0], self.get_initial_head(replica)) if ends else ()
         )
@@ -164,14 +167,15 @@ class LogReader:
     ) -> Iterator[list[Link]]:
         """Yield the entries in segments that follow `after`, which was read earlier if `folded`."""
         head = after
-        for part in self._create_segment_reader().read_links(oid, self.space, replica, after):
+        for part in self._create_segment_reader().walk_forward(oid, self.space, replica, after):
             if isinstance(part, Refusal):
                 if folded and after.seq and head == after:
                     # No segment contains the folded entry, so this store was rolled back.
                     raise HistoryChangedError(replica)
                 raise _make_damaged_error(replica, part)
-            yield part
-            head = get_head_after(part)
+            _, links = part
+            yield links
+            head = get_head_after(links)
 
     def _create_segment_reader(self) -> SegmentReader:
         """Return a segment reader. It is imported lazily, as most reads need only the journal."""

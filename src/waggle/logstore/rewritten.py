@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Literal
 
 from waggle.git.subprocess_git import MissingObjectError
-from waggle.log.chain import Link, Refusal, make_initial_head
+from waggle.log.chain import Link, Refusal
 from waggle.log.segment import CONTENT_DIR, ENTRIES_FILE, split_entry_lines
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader, build_pending_line
 from waggle.store.journal import PendingLine
@@ -60,7 +60,7 @@ def collect_surviving_entries(
     remote_segments = _index_segments(logs, remote_tip)
     remote_last_seq = max((last for _, last, _ in remote_segments), default=0)
     surviving: list[PendingLine] = []
-    for part in logs.walk_forward(local_tip, *log, make_initial_head(*log)):
+    for part in logs.walk_forward(local_tip, *log):
         if isinstance(part, Refusal):
             break
         oid, links = part

@@ -5,7 +5,8 @@ Anything that fails verification is rejected with a reason, and tips.py decides 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
 from hashlib import blake2b
 
 import msgspec
@@ -40,13 +41,6 @@ class Segment(Struct, frozen=True):
     oid: str
     statement: SegmentStatement
     lines: list[bytes]
-
-
-class ReadResult(Struct, frozen=True):
-    """The valid entries of a log in order, and the refusal that ended the read, if any."""
-
-    links: list[Link]
-    refusal: Refusal | None
 
 
 class MissingObjectRefusal(Refusal, frozen=True):
@@ -140,23 +134,17 @@ class SegmentReader:
             parents = parse_commit_parents(commit) if statement.first > 1 else []
             commit_id = parents[0] if parents else None
 
-    def read_links(
-        self, oid: str, space: str, replica: str, after: Head
-    ) -> Iterator[list[Link] | Refusal]:
-        """Yield the verified entries that follow `after`, one list per segment, up to `oid`.
-
-        If the chain is invalid, the last item is a Refusal.
-        """
-        for part in self.walk_forward(oid, space, replica, after):
-            yield part if isinstance(part, Refusal) else part[1]
-
     def walk_forward(
-        self, oid: str, space: str, replica: str, after: Head
+        self, oid: str, space: str, replica: str, after: Head | None = None
     ) -> Iterator[tuple[str, list[Link]] | Refusal]:
-        """Yield each segment's commit id with its verified entries, like `read_links`."""
-        head = after
+        """Yield the commit id and verified entries of each segment after `after`, up to `oid`.
+
+        By default this starts at the first entry. If the chain is invalid, the last item is a
+        Refusal.
+        """
+        head = after or make_initial_head(space, replica)
         try:
-            for commit_id in self._list_commits_after(oid, after.seq):
+            for commit_id in self._list_commits_after(oid, head.seq):
                 segment = self.read_segment(commit_id, space, replica)
                 result = validate_segment(head, *_skip_known_lines(segment, head))
                 if isinstance(result, Refusal):
@@ -180,14 +168,13 @@ class SegmentReader:
                 break
         return commits[::-1]
 
-    def read_all_links(self, oid: str, space: str, replica: str) -> ReadResult:
-        """Read and verify the whole chain that ends at `oid`."""
-        links: list[Link] = []
-        for part in self.read_links(oid, space, replica, make_initial_head(space, replica)):
-            if isinstance(part, Refusal):
-                return ReadResult(links, part)
-            links += part
-        return ReadResult(links, None)
+    def iter_valid_links(
+        self, oid: str, space: str, replica: str, after: Head | None = None
+    ) -> Iterator[tuple[str, Link]]:
+        """Yield each entry with its segment's commit id, until a segment fails verification."""
+        for part in self.walk_forward(oid, space, replica, after):
+            if not isinstance(part, Refusal):
+                yield from ((part[0], link) for link in part[1])
 
 
 def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentStatement:
@@ -221,8 +208,7 @@ def _verify_commit_signature(commit: bytes) -> bytes:
     digest = blake2b(commit, digest_size=32).digest()
     key = _signing_keys.get(digest)
     if key is None:
-        header, _, text = commit.partition(b"\n\n")
-        key = verify_and_get_public_key(*_split_signature(header, text))
+        key = verify_and_get_public_key(*_split_signature(commit))
         if len(_signing_keys) >= SIGNING_KEYS_MAX:
             _signing_keys.clear()
         _signing_keys[digest] = key
@@ -244,18 +230,14 @@ def _skip_known_lines(segment: Segment, head: Head) -> tuple[SegmentStatement, l
     return remainder, segment.lines[head.seq + 1 - first :]
 
 
-def _split_signature(header: bytes, text: bytes) -> tuple[str, bytes]:
+def _split_signature(commit: bytes) -> tuple[str, bytes]:
     """Split a commit into its armored signature and the signed payload."""
-    before, separator, rest = header.partition(b"\ngpgsig ")
-    if not separator:
+    header, _, text = commit.partition(b"\n\n")
+    field = re.search(rb"\ngpgsig (.*(?:\n .*)*)", header)  # continued lines start with a space
+    if field is None:
         raise ValueError("it is not signed")
-    rows = rest.split(b"\n")
-    count = 1
-    while count < len(rows) and rows[count].startswith(b" "):
-        count += 1
-    signature = b"\n".join([rows[0], *(row[1:] for row in rows[1:count])])
-    unsigned_header = b"\n".join([before, *rows[count:]])
-    return signature.decode("ascii"), unsigned_header + b"\n\n" + text
+    unsigned_header = header[: field.start()] + header[field.end() :]
+    return field[1].replace(b"\n ", b"\n").decode("ascii"), unsigned_header + b"\n\n" + text
 
 
 # --- entries that exist only in this store -------------------------------------------------------
@@ -284,24 +266,16 @@ def collect_diverged_entries(objects: Repo, journal: Journal, space: str) -> lis
     own_tip, other_tips = _split_own_tips(journal, space)
     if own_tip is None or not other_tips:
         return []
-    shared_segments = {
-        oid: statement for tip in other_tips for oid, statement in logs.walk_backward(tip)
-    }
-    after = make_initial_head(space, journal.replica)
-    for oid, statement in logs.walk_backward(own_tip):
-        if oid in shared_segments:
-            after = Head(statement.last, statement.hash, logs.get_last_timestamp(oid))
-            break
+    shared_segments = {oid for tip in other_tips for oid, _ in logs.walk_backward(tip)}
+    after = _find_last_head(logs, own_tip, lambda oid: oid in shared_segments)
     other_ids = {
         link.id
         for tip in other_tips
-        for _, links in _read_valid_segments(logs, tip, space, journal.replica, after)
-        for link in links
+        for _, link in logs.iter_valid_links(tip, space, journal.replica, after)
     }
     return [
         build_pending_line(objects, logs, oid, link)
-        for oid, links in _read_valid_segments(logs, own_tip, space, journal.replica, after)
-        for link in links
+        for oid, link in logs.iter_valid_links(own_tip, space, journal.replica, after)
         if link.id not in other_ids
     ]
 
@@ -320,26 +294,27 @@ def collect_future_entries(
         for replica in journal.list_former_replicas()
     }
     tips_by_replica[journal.replica] = [oid for oid in _split_own_tips(journal, space)[:1] if oid]
+
+    def is_past(oid: str) -> bool:
+        return not is_in_future(logs.get_last_timestamp(oid), wall_ms)
+
     return [
         build_pending_line(objects, logs, oid, link)
         for replica, tips in tips_by_replica.items()
         if len(tips) == 1  # for a fork, the operator chooses the history
-        for oid, link in _iter_future_links(logs, tips[0], (space, replica), wall_ms)
+        for oid, link in logs.iter_valid_links(
+            tips[0], space, replica, _find_last_head(logs, tips[0], is_past)
+        )
+        if is_in_future(link.envelope.at, wall_ms)
     ]
 
 
-def _iter_future_links(
-    logs: SegmentReader, tip: str, log: tuple[str, str], wall_ms: int
-) -> Iterator[tuple[str, Link]]:
-    """Yield the entries of a log that are in the future, each with its segment's commit id."""
-    after = make_initial_head(*log)
+def _find_last_head(logs: SegmentReader, tip: str, matches: Callable[[str], bool]) -> Head | None:
+    """Return the head of the newest segment up to `tip` whose commit id `matches`, or None."""
     for oid, statement in logs.walk_backward(tip):
-        timestamp = logs.get_last_timestamp(oid)
-        if not is_in_future(timestamp, wall_ms):
-            after = Head(statement.last, statement.hash, timestamp)
-            break
-    for oid, links in _read_valid_segments(logs, tip, *log, after):
-        yield from ((oid, link) for link in links if is_in_future(link.envelope.at, wall_ms))
+        if matches(oid):
+            return Head(statement.last, statement.hash, logs.get_last_timestamp(oid))
+    return None
 
 
 def _split_own_tips(journal: Journal, space: str) -> tuple[str | None, list[str]]:
@@ -347,18 +322,6 @@ def _split_own_tips(journal: Journal, space: str) -> tuple[str | None, list[str]
     tips = sorted(journal.get_tips(space, journal.replica), key=lambda tip: (-tip[1], tip[0]))
     own_tips = [oid for oid, seq, entry_id in tips if journal.get_id_at(space, seq) == entry_id]
     return (own_tips[0] if own_tips else None), [oid for oid, _, _ in tips if oid not in own_tips]
-
-
-def _read_valid_segments(
-    logs: SegmentReader, oid: str, space: str, replica: str, after: Head
-) -> list[tuple[str, list[Link]]]:
-    """Return the segments that follow `after`, stopping at the first that fails verification."""
-    segments = []
-    for part in logs.walk_forward(oid, space, replica, after):
-        if isinstance(part, Refusal):
-            break
-        segments.append(part)
-    return segments
 
 
 def build_pending_line(objects: Repo, logs: SegmentReader, oid: str, link: Link) -> PendingLine:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import islice
 from typing import Literal
 
 import msgspec
@@ -355,15 +356,8 @@ def _is_end_in_known_chain(logs: SegmentReader, log: LogKey, tips: Sequence[Tip]
     """Return whether the chain of any tip contains the entry at `end`."""
     _, seq, entry_id = end
     return any(
-        tip_seq >= seq and _chain_has_entry(logs, log, tip, seq, entry_id)
+        link.id == entry_id
         for tip, tip_seq, _ in tips
+        if tip_seq >= seq
+        for _, link in islice(logs.iter_valid_links(tip, *log), seq - 1, seq)
     )
-
-
-def _chain_has_entry(logs: SegmentReader, log: LogKey, tip: str, seq: int, entry_id: str) -> bool:
-    for links in logs.read_links(tip, *log, make_initial_head(*log)):
-        if isinstance(links, Refusal):
-            return False
-        if links[-1].seq >= seq:
-            return links[seq - links[0].seq].id == entry_id
-    return False

@@ -16,6 +16,7 @@ from waggle.shared_files.notifier import create_notifier
 from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.synchronizer import FileSynchronizer
 from waggle.space import LocalSpace
+from waggle.utils.process import start_once_file_exists
 from waggle.utils.sqlite import hold_lock
 
 LOCK_NAME = "files"
@@ -64,12 +65,8 @@ def start_watcher(
     store_dir: str, open_space: Callable[[], LocalSpace], report: Callable[[str], None]
 ) -> Callable[[], None]:
     """Start a thread that synchronizes files once any are shared, and return its stop function."""
-    stopped = threading.Event()
 
-    def run_watcher() -> None:
-        while not os.path.exists(os.path.join(store_dir, DB_FILE)):
-            if stopped.wait(IDLE_POLL_S):
-                return
+    def run_watcher(stopped: threading.Event) -> None:
         last_error = ""
         while not stopped.is_set():
             try:
@@ -88,14 +85,7 @@ def start_watcher(
                     report(f"shared files are not syncing: {last_error}")
                 stopped.wait(IDLE_POLL_S)
 
-    thread = threading.Thread(target=run_watcher, name="waggle-files", daemon=True)
-    thread.start()
-
-    def stop() -> None:
-        stopped.set()
-        thread.join()
-
-    return stop
+    return start_once_file_exists(os.path.join(store_dir, DB_FILE), IDLE_POLL_S, run_watcher)
 
 
 def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:

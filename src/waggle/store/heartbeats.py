@@ -276,11 +276,8 @@ class HeartbeatStore:
 
     def record_exchange(self, remote_key: str, now_ms: int) -> None:
         """Record that heartbeats were just exchanged with a remote."""
-
-        def transaction(db: sqlite3.Connection) -> None:
-            db.execute("INSERT OR REPLACE INTO carried VALUES(?,?)", (remote_key, now_ms))
-
-        self.database.write(transaction)
+        query = "INSERT OR REPLACE INTO carried VALUES(?,?)"
+        self.database.write(lambda db: db.execute(query, (remote_key, now_ms)))
 
     # --- failure detector state ------------------------------------------------------------------
 

@@ -24,7 +24,6 @@ from waggle.logstore.commit import format_log_ref
 from waggle.logstore.live_ingest import LiveIngester
 from waggle.logstore.segments import SegmentReader, parse_commit_parents, verify_segment_commit
 from waggle.logstore.tips import advance_tip
-from waggle.store.identity import Identity
 from waggle.sync import wire
 from waggle.sync.wire import Hello, LogPosition, LogRequest, SegmentMessage, WireError
 from waggle.utils.clock import SEGMENT_ENTRIES_MAX
@@ -61,7 +60,6 @@ class Gossip:
         self.acknowledged: dict[str, dict[str, int]] = {}
         """How much of this replica's log each daemon claims to have, as a sequence number."""
         self._last_published = (space.replica, space.journal.get_head(space.name)[0])
-        self._signer: tuple[Identity, Signer] | None = None
         self.listener = LiveIngester(
             space.store_dir, space.name, space.journal, SegmentReader(space.objects)
         )
@@ -90,13 +88,8 @@ class Gossip:
         if not rows or rows[0][0] != after + 1:
             return None
         lines = [line for _, _, line in rows]
-        return sign_lines(self._get_signer(), self.space.name, after + 1, lines, rows[-1][1])
-
-    def _get_signer(self) -> Signer:
-        owner = self.space.owner
-        if self._signer is None or self._signer[0] is not owner:
-            self._signer = (owner, Signer(owner.get_private_key()))
-        return self._signer[1]
+        signer = Signer(self.space.owner.get_private_key())
+        return sign_lines(signer, self.space.name, after + 1, lines, rows[-1][1])
 
     def build_hello_messages(self) -> list[bytes]:
         """Return messages that announce the head of every log on this device."""
@@ -131,10 +124,6 @@ class Gossip:
         if seq:
             heads[space.journal.replica] = (seq, entry)
         return heads
-
-    def encode_own_segments(self, oids: Sequence[str]) -> list[bytes]:
-        """Return newly committed segments of our log as messages, as far as they fit."""
-        return encode_segments(self.space, self.space.replica, oids)
 
     # --- receiving --------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 
 import msgspec
@@ -33,7 +33,7 @@ from waggle.sync.git_sync import (
     announce_first_push,
     publish_withheld_commits,
 )
-from waggle.sync.gossip import Gossip
+from waggle.sync.gossip import encode_segments
 from waggle.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.peer import Peer, make_loop_waker
@@ -158,10 +158,8 @@ class GitSyncScheduler:
                 on_first_push=partial(announce_first_push, warn),
             )
             sync_report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
-            with closing(Gossip(space)) as gossip:
-                return sync_report, gossip.encode_own_segments(
-                    [segment.oid for segment in git_sync.committed]
-                )
+            oids = [segment.oid for segment in git_sync.committed]
+            return sync_report, encode_segments(space, space.replica, oids)
 
         try:
             track = "" if remote is None else remote.cache_key

@@ -191,8 +191,6 @@ class Peer:
         self._queries = Inbox[SpaceQuery](
             bytes_max=QUERIES_BYTES_MAX, wake=wake, discard=lambda query: query.request.drop()
         )
-        self.error: WaggleError | None = None
-        """Why a client has not reached its router yet."""
         self._keys = {space: compute_space_key(project, space) for space in spaces}
         self._spaces = {key: space for space, key in self._keys.items()}
         self._present: dict[tuple[str, str], set[ZenohSession]] = {}
@@ -327,14 +325,10 @@ class Peer:
     def _connect_to_router(self) -> None:
         """Open a client session as soon as its router is up. Zenoh itself tries only once."""
         for delay_s in chain(RETRY_DELAYS_S, repeat(RETRY_DELAYS_S[-1])):
-            try:
+            with suppress(WaggleError):
                 self._add_session(ZenohSession(build_network_config(self.settings), self))
-            except WaggleError as error:
-                self.error = error
-                if self._closed.wait(delay_s):
-                    return
-            else:
-                self.error = None
+                return
+            if self._closed.wait(delay_s):
                 return
 
     def _add_session(self, session: ZenohSession) -> None:

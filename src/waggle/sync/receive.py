@@ -32,6 +32,7 @@ from waggle.logstore.tips import (
     plan_tip_update,
 )
 from waggle.store.journal import Tip
+from waggle.sync.refused_log import bisect_refused
 from waggle.utils.ids import is_replica_id
 from waggle.utils.sqlite import hold_lock
 
@@ -276,7 +277,7 @@ class _MirrorVerifier:
         }
         bytes_max = get_attachment_size_limit(self.space)
         acceptable_tips: dict[str, str | None] = {}
-        for name in _find_large_logs(self.space.objects, list(logs.items()), bytes_max):
+        for name in _find_large_logs(self.space.objects, logs, bytes_max):
             segments = self._list_new_segments(name, logs[name])
             count = _count_segments_within_limit(self.space.objects, segments, bytes_max)
             if count == len(segments):
@@ -377,17 +378,14 @@ _SegmentSpan = tuple[str, int, int]
 """A segment's commit, and its first and last sequence numbers."""
 
 
-def _find_large_logs(
-    objects: Objects, logs: Sequence[tuple[str, str]], bytes_max: int
-) -> list[str]:
+def _find_large_logs(objects: Objects, logs: Mapping[str, str], bytes_max: int) -> list[str]:
     """Return the names of the logs that may add more than `bytes_max` bytes, found by bisection."""
-    size = objects.measure_new_objects([oid for _, oid in logs]) if logs else 0
-    if size is not None and size <= bytes_max:
-        return []
-    if len(logs) == 1:
-        return [logs[0][0]]
-    halves = logs[: len(logs) // 2], logs[len(logs) // 2 :]
-    return [name for half in halves for name in _find_large_logs(objects, half, bytes_max)]
+
+    def are_too_large(names: Sequence[str]) -> bool:
+        size = objects.measure_new_objects([logs[name] for name in names])
+        return size is None or size > bytes_max
+
+    return bisect_refused(list(logs), are_too_large)
 
 
 def _count_segments_within_limit(

@@ -21,7 +21,7 @@ from waggle.errors import WaggleError
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import RemoteProblem, get_refusal_next_step
 from waggle.git.transport import Transport
-from waggle.log.chain import Link, Refusal, make_initial_head
+from waggle.log.chain import Link, Refusal
 from waggle.log.segment import (
     CONTENT_DIR,
     ENTRIES_FILE,
@@ -193,7 +193,7 @@ def _read_unsent_entries(space: LocalSpace, name: str, sent_seq: int) -> list[Un
     logs, log = SegmentReader(space.objects), (name, space.journal.replica)
     unsent = list[UnsentEntry]()
     for tip, _, _ in space.journal.get_tips(*log)[:1]:
-        for segment in logs.walk_forward(tip, *log, make_initial_head(*log)):
+        for segment in logs.walk_forward(tip, *log):
             if isinstance(segment, Refusal):
                 message = f"{_UNCHANGED}: this device's log fails verification"
                 raise WaggleError("damaged", message, "Run `waggle verify`.")

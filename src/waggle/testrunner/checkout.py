@@ -190,11 +190,7 @@ def build_test_commit(
     if commits.get_tree_id(repository, base) == commits.get_tree_id(repository, commit):
         return TestCommit(commit=commit)
     old, candidate = read_tree_entries(repository, base), read_tree_entries(repository, commit)
-    module_sets = (
-        ecosystem.list_installed_modules(repository.work_tree, tests, environ)
-        for ecosystem in ECOSYSTEMS
-    )
-    installed = frozenset().union(*filter(None, module_sets))
+    installed = list_installed_modules(repository, tests, environ)
     candidate_work = read_candidate_work(repository, old, candidate, work_paths, tests, installed)
     tree = write_tree(repository, base, candidate_work.files)
     return TestCommit(
@@ -202,6 +198,17 @@ def build_test_commit(
         reverted=tuple(map(to_display_path, candidate_work.reverted)),
         edited_tests=tuple(map(to_display_path, candidate_work.edited_tests)),
     )
+
+
+def list_installed_modules(
+    repository: Repository, commands: Sequence[str], environ: Mapping[str, str]
+) -> frozenset[str]:
+    """Return the names of the modules that are installed for the test `commands`."""
+    module_sets = (
+        ecosystem.list_installed_modules(repository.work_tree, commands, environ)
+        for ecosystem in ECOSYSTEMS
+    )
+    return frozenset().union(*filter(None, module_sets))
 
 
 def read_candidate_work(

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 
 from waggle.git.locate import Repository
-from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.checkout import read_tree_entries
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX
 from waggle.worktree import commits
 
@@ -31,11 +30,7 @@ class CommitFiles:
     def __init__(self, repository: Repository, commit: str) -> None:
         self._repository = repository
         self._contents: dict[str, bytes | None] = {}
-        self.entries: dict[str, TreeEntry] = {}
-        for row in commits.run_ls_tree(repository, commit).split(b"\0")[:-1]:
-            details, _, path = row.partition(b"\t")
-            mode, _, blob = details.decode().split()
-            self.entries[os.fsdecode(path)] = TreeEntry(mode, blob)
+        self.entries = read_tree_entries(repository, commit)
 
     def read_bytes(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is missing, a submodule or too large."""

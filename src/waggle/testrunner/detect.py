@@ -23,7 +23,7 @@ from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
 from waggle.testrunner.ecosystems.base import Ecosystem, TestCommand
 from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
 from waggle.testrunner.path_classifier import is_test_path
-from waggle.testrunner.relative_paths import iterate_ancestors, prepend_cd
+from waggle.testrunner.relative_paths import list_ancestors, prepend_cd
 
 COMMANDS_MAX = 12
 """Maximum number of detected commands. The tests of further packages are only named."""
@@ -67,7 +67,7 @@ def find_package_tests(
     package. This may start the user's own tools to see what is installed, but never the project's
     code.
     """
-    for top in iterate_ancestors(near):
+    for top in list_ancestors(near):
         if (not top or project.enter(top).find_existing(*MARKERS)) and (
             found := _find_tests_below(project, top, setup, tracked or project.files)
         ):

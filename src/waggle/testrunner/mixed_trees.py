@@ -13,7 +13,6 @@ from waggle.git.locate import Repository
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner import checkout
 from waggle.testrunner.changes import ChangeSummary, Content, TreeChange
-from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.placeholders import add_placeholders
 from waggle.testrunner.file_tree import FileTree
 from waggle.worktree import commits
@@ -79,12 +78,7 @@ class TreeMixer:
 
     @functools.cached_property
     def _installed_modules(self) -> frozenset[str]:
-        root = self._repository.work_tree
-        module_sets = (
-            ecosystem.list_installed_modules(root, self._commands, self._environ)
-            for ecosystem in ECOSYSTEMS
-        )
-        return frozenset().union(*filter(None, module_sets))
+        return checkout.list_installed_modules(self._repository, self._commands, self._environ)
 
     def _read_blob(self, blob: str) -> bytes:
         return commits.read_blobs(self._repository, [blob])[blob]

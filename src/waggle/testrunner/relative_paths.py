@@ -8,9 +8,9 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Iterator
 
 from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
+from waggle.utils.files import iter_parent_dirs
 
 _LEADING_CD = re.compile(r"\s*\(?\s*(?:cd|pushd)\s+([^\s;&|)]+)")
 PATH_WORD = re.compile(r"[\w.@+/-]+")
@@ -30,7 +30,7 @@ def infer_command_dir(command: str, root: str, directory: str) -> str:
     command names, preferring one that also has the files its programs need, such as a Makefile for
     `make`.
     """
-    ancestors = list(iterate_ancestors(directory))
+    ancestors = list_ancestors(directory)
     cd_target = parse_leading_cd(command)
     arguments = [cd_target] if cd_target else PATH_WORD.findall(command)
     if any(_contains_any_file(root, ancestor, *MARKERS) for ancestor in ancestors[:-1]):
@@ -58,12 +58,9 @@ def infer_command_dir(command: str, root: str, directory: str) -> str:
     return next(runnable, next(iter(matching), directory))
 
 
-def iterate_ancestors(directory: str) -> Iterator[str]:
-    """Yield `directory` and its ancestors, ending with the root, which is ""."""
-    while directory:
-        yield directory
-        directory = os.path.dirname(directory)
-    yield ""
+def list_ancestors(directory: str) -> list[str]:
+    """Return `directory` and its ancestors, ending with the root, which is ""."""
+    return [directory, *iter_parent_dirs(directory), ""] if directory else [""]
 
 
 def prepend_cd(directory: str, command: str) -> str:

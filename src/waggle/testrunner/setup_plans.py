@@ -184,9 +184,7 @@ class SetupPlanner:
     @functools.cached_property
     def _checkout_dependencies(self) -> dict[str, Dependencies]:
         """The dependencies of the user's checkout, uncommitted edits included. Read once."""
-        head = Git(self._repository.git_dir).run_text(
-            "rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1)
-        )
+        head = Git(self._repository.git_dir).find_commit("HEAD")
         dependencies = (
             self._read_commit_dependencies(CommitFiles(self._repository, head)) if head else {}
         )

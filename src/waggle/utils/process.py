@@ -158,8 +158,7 @@ class Job:
         self._environ = environ
         self._timer = threading.Timer(timeout_s or threading.TIMEOUT_MAX, self.stop)
         self._timer.daemon = True
-        self._lock = threading.Lock()
-        self._current_process: _Process | None = None
+        self._process: Popen[bytes] | None = None
         self._stopped = threading.Event()
 
     def __enter__(self) -> Self:
@@ -175,33 +174,47 @@ class Job:
 
     def run(self, argv: Sequence[str], data: bytes = b"") -> ProcessResult:
         """Run a process to completion. Raise OSError if it cannot start."""
-        with self._lock:
-            if self._stopped.is_set():
-                return ProcessResult(None)
-            process = self._current_process = _Process()
+        from subprocess import PIPE, Popen
+
+        if self._stopped.is_set():
+            return ProcessResult(None)
         try:
-            process.start(argv, self._cwd, self._environ, data)
+            with open_stdin_file(data) as stdin, defer_forks(), defer_interrupts():
+                process = self._process = Popen(
+                    argv,
+                    stdin=stdin,
+                    stdout=PIPE,
+                    stderr=PIPE,
+                    env=self._environ,
+                    cwd=self._cwd,
+                    bufsize=0,
+                    start_new_session=True,
+                )
+            assert process.stdout is not None  # noqa: S101 - PIPE was requested
+            assert process.stderr is not None  # noqa: S101 - PIPE was requested
+            stdout = _StreamReader(process.stdout, STDOUT_BYTES_MAX, stop_at_limit=True)
+            stderr = _StreamReader(process.stderr, STDERR_BYTES_MAX, stop_at_limit=False)
             if self._stopped.is_set():
-                process.terminate()  # `stop` was called before the process existed
-            process.exited.wait()
+                self._terminate()  # `stop` was called before the process existed
+            watch_exit(process).wait()
         except BaseException:  # Ctrl-C
-            process.terminate()
+            self._terminate()
             raise
         finally:
-            with self._lock:
-                self._current_process = None
-        result = process.collect_result()
+            self._process = None
+        result = _collect_result(process.returncode, stdout, stderr)
         if result.status and self._stopped.is_set():
             return ProcessResult(None, stderr=result.stderr)
         return result
 
     def stop(self) -> None:
         """Terminate the running process and prevent further ones from starting."""
-        with self._lock:
-            self._stopped.set()
-            process = self._current_process
-        if process is not None:
-            process.terminate()
+        self._stopped.set()  # first, so that `run` sees it if the process is not recorded yet
+        self._terminate()
+
+    def _terminate(self) -> None:
+        if (process := self._process) is not None:
+            terminate_process(process, JOB_GRACE_S, is_group_leader=True)
 
 
 class JobGroup:
@@ -234,63 +247,15 @@ class JobGroup:
             self._suspensions.discard(token)
 
 
-class _Process:
-    """A subprocess that runs in its own session."""
-
-    _popen: Popen[bytes] | None = None
-    _stdout_reader: _StreamReader
-    _stderr_reader: _StreamReader
-    status = 0
-
-    def __init__(self) -> None:
-        import threading
-
-        self.exited = threading.Event()
-        """Set when the process itself has exited, even if its children have not."""
-
-    def start(self, argv: Sequence[str], cwd: str, environ: Mapping[str, str], data: bytes) -> None:
-        """Start the process or raise OSError. Ctrl-C can safely interrupt this at any point."""
-        from subprocess import PIPE, Popen
-
-        with open_stdin_file(data) as stdin, defer_forks(), defer_interrupts():
-            self._popen = Popen(
-                argv,
-                stdin=stdin,
-                stdout=PIPE,
-                stderr=PIPE,
-                env=environ,
-                cwd=cwd,
-                bufsize=0,
-                start_new_session=True,
-            )
-        assert self._popen.stdout is not None  # noqa: S101 - PIPE was requested
-        assert self._popen.stderr is not None  # noqa: S101 - PIPE was requested
-        self._stdout_reader = _StreamReader(
-            self._popen.stdout, STDOUT_BYTES_MAX, stop_at_limit=True
-        )
-        self._stderr_reader = _StreamReader(
-            self._popen.stderr, STDERR_BYTES_MAX, stop_at_limit=False
-        )
-        _start_daemon_thread(self._reap, self._popen)
-
-    def _reap(self, popen: Popen[bytes]) -> None:
-        self.status = popen.wait()
-        self.exited.set()
-
-    def terminate(self) -> None:
-        """Terminate the process and its children."""
-        if self._popen is not None:
-            terminate_process(self._popen, JOB_GRACE_S, is_group_leader=True)
-
-    def collect_result(self) -> ProcessResult:
-        """Return the result of the exited process. Incomplete stdout is reported as a failure."""
-        self._stdout_reader.thread.join(STDOUT_DRAIN_S)
-        self._stderr_reader.thread.join(STDERR_DRAIN_S)
-        status, stderr = self.status, bytes(self._stderr_reader.data).decode(errors="replace")
-        if self._stdout_reader.overflowed or self._stdout_reader.thread.is_alive():
-            status = status or 1
-            stderr += f"\nthe output exceeds {self._stdout_reader.limit} bytes or was never closed"
-        return ProcessResult(status, bytes(self._stdout_reader.data), stderr)
+def _collect_result(status: int, stdout: _StreamReader, stderr: _StreamReader) -> ProcessResult:
+    """Return the result of an exited process. Incomplete stdout is reported as a failure."""
+    stdout.thread.join(STDOUT_DRAIN_S)
+    stderr.thread.join(STDERR_DRAIN_S)
+    errors = bytes(stderr.data).decode(errors="replace")
+    if stdout.overflowed or stdout.thread.is_alive():
+        status = status or 1
+        errors += f"\nthe output exceeds {stdout.limit} bytes or was never closed"
+    return ProcessResult(status, bytes(stdout.data), errors)
 
 
 @contextmanager
@@ -336,6 +301,32 @@ def _start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
     thread = Thread(target=target, args=args, daemon=True)
     thread.start()
     return thread
+
+
+def start_once_file_exists(
+    path: str, interval_s: float, run: Callable[[Event], None]
+) -> Callable[[], None]:
+    """Call `run` in a thread once `path` exists, and return a function that stops the thread.
+
+    That function sets the event that `run` is given, and waits for it to return.
+    """
+    from threading import Event
+
+    stopped = Event()
+
+    def wait_and_run() -> None:
+        while not os.path.exists(path):
+            if stopped.wait(interval_s):
+                return
+        run(stopped)
+
+    thread = _start_daemon_thread(wait_and_run)
+
+    def stop() -> None:
+        stopped.set()
+        thread.join()
+
+    return stop
 
 
 def hash_file(log_path: str) -> str:

@@ -123,10 +123,8 @@ def apply_change(
 
 def _with_current_head(repository: Repository, record: AppliedRecord) -> AppliedRecord:
     """Return `record` with the commit that is currently checked out."""
-    head_result = Git(repository.git_dir).run_with_status(
-        "rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1)
-    )
-    return msgspec.structs.replace(record, head=head_result[1].decode().strip() or None)
+    head = Git(repository.git_dir).find_commit("HEAD")
+    return msgspec.structs.replace(record, head=head or None)
 
 
 class _ApplyPlanner:

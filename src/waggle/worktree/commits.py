@@ -168,8 +168,7 @@ def _get_subtree_id(entry: tuple[bytes, str] | None) -> str | None:
 
 def resolve_head_commit(repository: Repository) -> str:
     """Return the commit at the user's HEAD. Raise `not_found` if there is none yet."""
-    args = ("rev-parse", "--verify", "--quiet", "HEAD^{commit}")
-    commit = Git(repository.git_dir).run_text(*args, ok_statuses=(0, 1, 128))
+    commit = Git(repository.git_dir).find_commit("HEAD")
     if not commit:
         raise WaggleError(
             "not_found",

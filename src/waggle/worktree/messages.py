@@ -104,10 +104,7 @@ def _read_loose_commit(tree: Worktree, commit: str) -> bytes:
 def _read_packed_commit(repository: Repository, tree: Worktree, commit: str, base: str) -> bytes:
     """Read `commit` from copies of the agent's packs, where `git gc` moves it."""
     git = open_common_git(repository)
-    if (
-        git.run_with_status("merge-base", "--is-ancestor", commit, base, ok_statuses=(0, 1, 128))[0]
-        == 0
-    ):
+    if git.is_ancestor(commit, base):
         return b""
     with tempfile.TemporaryDirectory(prefix="waggle-") as objects:
         _copy_packs(tree, os.path.join(objects, "pack"))

@@ -349,11 +349,7 @@ class _ChangeHistory:
         )
         self.git = Git(repository.git_dir, self.repo_root)
         self.files = {os.fsdecode(file.path): n for n, file in enumerate(record.files)}
-        head = (
-            self.git.run_with_status("rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1))[1]
-            .decode()
-            .strip()
-        )
+        head = self.git.find_commit("HEAD")
         self.clean: set[str] = set()
         """The files that match the current HEAD."""
         self.committed: list[str] = []

@@ -17,7 +17,7 @@ from tests.support.crash.harness import (
 )
 from tests.support.crash.writer import Job
 
-from waggle.log.chain import Link
+from waggle.log.chain import Link, Refusal
 from waggle.logstore.segments import SegmentReader
 
 WRITERS = 8
@@ -38,9 +38,11 @@ def read_verified_links(directory: str) -> list[Link]:
         ref = get_own_ref(directory)
         oid = space.objects.refs.get(ref)
         assert oid is not None
-        result = SegmentReader(space.objects).read_all_links(oid, space.name, space.replica)
-    assert result.refusal is None, result.refusal
-    return result.links
+        links: list[Link] = []
+        for part in SegmentReader(space.objects).walk_forward(oid, space.name, space.replica):
+            assert not isinstance(part, Refusal), part
+            links += part[1]
+    return links
 
 
 def test_eight_worktrees_write_one_log_while_one_is_killed(

@@ -33,6 +33,7 @@ from waggle.ranking.votes import Vote
 from waggle.state.members import Join, Leave
 from waggle.state.tasks import TaskAdd
 from waggle.sync import wire
+from waggle.sync.gossip import encode_segments
 
 if TYPE_CHECKING:
     from waggle.git.repo import Repo
@@ -129,7 +130,10 @@ def commit_segments(fleet: Fleet, device: Device, rng: random.Random) -> str:
     """Have a device commit its journal and announce the new log segments."""
     sealed = device.space.commit_journal()
     return _deliver(
-        fleet, device, device.gossip.encode_own_segments([segment.oid for segment in sealed]), rng
+        fleet,
+        device,
+        encode_segments(device.space, device.space.replica, [segment.oid for segment in sealed]),
+        rng,
     )
 
 

@@ -15,7 +15,6 @@ from waggle.sandbox.service_spec import Services
 from waggle.sandbox.services import host
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, sanitize_line
-from waggle.workqueue.integration.target import find_commit
 
 _RACE_REFUSAL = "only the user can allow commands to run outside the sandbox"
 
@@ -117,7 +116,7 @@ def _resolve_commit(context: Context, revision: str | None) -> str | None:
     if revision is None:
         return None
     git = Git(context.cwd_repository.git_dir)
-    commit = "" if revision.startswith("-") else find_commit(git, revision)
+    commit = git.find_commit(revision)
     if not commit:
         raise WaggleError(
             "not_found",

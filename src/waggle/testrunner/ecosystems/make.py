@@ -18,9 +18,9 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.packages.scripts import MAKEFILES
 from waggle.testrunner.ecosystems.project_files import Project
 
-_MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
 _TESTS_OFF = re.compile(
     r"(?i)option\s*\(\s*(\w*(?:build|enable|with)_(?:unit_?)?test(?:s|ing))\s+\"[^\"]*\"\s+off\b"
 )
@@ -58,7 +58,7 @@ class _Make(Ecosystem):
 
     runners = ("ctest",)
     task_runners = (
-        ("make", _MAKEFILES),
+        ("make", MAKEFILES),
         ("just", ("justfile", "Justfile", ".justfile")),
         ("task", ("Taskfile.yml", "Taskfile.yaml")),
     )
@@ -66,10 +66,10 @@ class _Make(Ecosystem):
         r"(?i)test[^/]*\.(?:c|cc|cpp|cxx|m|mm)$",
         r"(?m)\bmain\s*\(|^\s*TEST\w*\s*\(",
     )
-    markers = (*_MAKEFILES, "Makefile.in", "Makefile.am", "CMakeLists.txt")
+    markers = (*MAKEFILES, "Makefile.in", "Makefile.am", "CMakeLists.txt")
 
     def find_test_command(self, project: Project) -> TestCommand | None:
-        makefile = project.find_existing(*_MAKEFILES)
+        makefile = project.find_existing(*MAKEFILES)
         source_file = makefile or project.find_existing("Makefile.in", "Makefile.am")
         if not source_file:
             return _find_cmake_command(project)

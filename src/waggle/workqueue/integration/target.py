@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
 
 import msgspec
 from msgspec import Struct
@@ -91,11 +92,11 @@ def fetch_target_branch(
         ref = f"refs/remotes/{remote}/{name}"
         is_current = (
             bool(expected)
-            and find_commit(git, ref) == expected
+            and git.find_commit(ref) == expected
             and not remote_branches.has_branch_changed(repository, remote, name, expected, environ)
         )
         exists = is_current or remote_branches.fetch_branch(repository, remote, name, environ)
-        commit = expected if is_current else find_commit(git, ref)
+        commit = expected if is_current else git.find_commit(ref)
         tracked = Target(name=name, remote=remote, ref=ref, commit=commit)
         if exists and tracked.commit:
             remote_branches.record_seen_branch(
@@ -109,7 +110,7 @@ def fetch_target_branch(
         ):
             return renamed
     ref = f"refs/heads/{name}"
-    if commit := find_commit(git, ref):
+    if commit := git.find_commit(ref):
         return Target(name=name, remote=None, ref=ref, commit=commit)
     raise WaggleError(
         "not_found",
@@ -123,13 +124,6 @@ def choose_remote(git: Git) -> str | None:
     """Return the remote that has the target branch: `origin`, or else the only one."""
     remotes = git.run_text("remote").split()
     return "origin" if "origin" in remotes else remotes[0] if len(remotes) == 1 else None
-
-
-def find_commit(git: Git, ref: str) -> str:
-    """Return the commit of `ref`, or "" if there is none."""
-    return git.run_text(
-        "rev-parse", "--verify", "--quiet", f"{ref}^{{commit}}", ok_statuses=(0, 1, 128)
-    )
 
 
 def _read_remote_default(git: Git, remote: str) -> str:
@@ -159,7 +153,7 @@ def _follow_renamed_branch(
     """
     git, name = open_common_git(repository), missing.name
     seen = remote_branches.load_seen_branches(repository.store_dir).get(missing.ref)
-    last_commit = missing.commit or (find_commit(git, seen.commit) if seen else "")
+    last_commit = missing.commit or (git.find_commit(seen.commit) if seen else "")
     upstream = git.run_text("for-each-ref", "--format=%(upstream)", f"refs/heads/{name}")
     was_remote_head = _read_remote_default(git, remote) == name
     if not (last_commit or was_remote_head or upstream == missing.ref):
@@ -171,8 +165,8 @@ def _follow_renamed_branch(
     if new_name and (is_default or (seen and seen.was_default)):
         remote_branches.fetch_branch(repository, remote, new_name, environ)
         ref = f"refs/remotes/{remote}/{new_name}"
-        commit = find_commit(git, ref)
-        if commit and (not last_commit or _is_ancestor(git, last_commit, commit)):
+        commit = git.find_commit(ref)
+        if commit and (not last_commit or git.is_ancestor(last_commit, commit)):
             if was_remote_head:
                 git.run("symbolic-ref", f"refs/remotes/{remote}/HEAD", ref)
             store_dir = repository.store_dir
@@ -183,11 +177,6 @@ def _follow_renamed_branch(
                 save_settings(store_dir, replace(settings, onto=new_name))
             return Target(name=new_name, remote=remote, ref=ref, commit=commit, renamed_from=name)
     raise remote_branches.make_branch_gone_error(remote, name, last_commit, branches)
-
-
-def _is_ancestor(git: Git, older: str, newer: str) -> bool:
-    arguments = ("merge-base", "--is-ancestor", older, newer)
-    return git.run_with_status(*arguments, ok_statuses=(0, 1, 128))[0] == 0
 
 
 def describe_rename(target: Target) -> str:
@@ -255,11 +244,8 @@ def filter_still_landed(
     repository: Repository, commit: str, recorded: Sequence[tuple[str, str]]
 ) -> list[str]:
     """Return the recorded candidates whose landing commit is still an ancestor of `commit`."""
-    git, is_ancestor = open_common_git(repository), dict[str, bool]()
-    for _, landed_commit in recorded:
-        if landed_commit not in is_ancestor:
-            is_ancestor[landed_commit] = _is_ancestor(git, landed_commit, commit)
-    return [candidate for candidate, landed_commit in recorded if is_ancestor[landed_commit]]
+    is_ancestor = cache(open_common_git(repository).is_ancestor)
+    return [candidate for candidate, landed in recorded if is_ancestor(landed, commit)]
 
 
 # --- moving branches -----------------------------------------------------------------------------
@@ -300,7 +286,7 @@ def move_target(
 def build_update_command(repository: Repository, target: Target, tip: str) -> str:
     """Return the command that gets the `tip` pushed to `target`; "" if no local branch needs it."""
     git = open_common_git(repository)
-    local = find_commit(git, f"refs/heads/{target.name}")
+    local = git.find_commit(f"refs/heads/{target.name}")
     if target.remote is None or not local:
         return ""
     has_diverged = git.run_text("rev-list", "--max-count=1", local, f"^{tip}")

@@ -19,7 +19,6 @@ from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import (
     Target,
     find_checkout_dir,
-    find_commit,
     find_separate_push_url,
     push_refs,
 )
@@ -81,7 +80,7 @@ def require_overwritable_branch(
             "Run `waggle land` to move it, or choose another name.",
         )
     ref, pushed = f"refs/heads/{name}", _read_pushed_commits(repository).get(name, [])
-    local = "" if name in _DERIVED_BRANCHES else find_commit(open_common_git(repository), ref)
+    local = "" if name in _DERIVED_BRANCHES else open_common_git(repository).find_commit(ref)
     remote = _find_remote_commit(repository, target.remote, ref, environ) if target.remote else ""
     if remote is None:  # the lease still protects it, and the push will report the error
         remote = local if local in pushed else ""
