@@ -45,7 +45,7 @@ def encode_token(vector: Mapping[str, tuple[int, str]]) -> str:
 def decode_token(token: str) -> dict[str, tuple[int, str]]:
     """Decode a token into its vector, or raise `invalid`."""
     vector: dict[str, tuple[int, str]] = {}
-    with suppress(ValueError):
+    with suppress(ValueError):  # reported below
         data = base64.urlsafe_b64decode(token.removeprefix(TOKEN_PREFIX) + "==")
         for offset in range(0, len(data), _ROW_BYTES):
             row = data[offset : offset + _ROW_BYTES]

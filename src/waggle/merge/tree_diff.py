@@ -96,7 +96,7 @@ def diff_commits(repo: Repo, before: str, after: str) -> TreeDiff | None:
 def read_tree_rows(repo: Repo, tree: str) -> set[TreeRow]:
     """Return the entries of a tree. Raise WaggleError if it is missing or corrupt."""
     kind, data = ("tree", b"") if tree == EMPTY_TREE else repo.read_object(tree)
-    with suppress(ValueError):
+    with suppress(ValueError):  # reported below
         if kind == "tree":
             return set(iter_tree_rows(data))
     raise make_malformed_object_error(tree, "tree")

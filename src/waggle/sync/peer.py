@@ -325,7 +325,7 @@ class Peer:
     def _connect_to_router(self) -> None:
         """Open a client session as soon as its router is up. Zenoh itself tries only once."""
         for delay_s in chain(RETRY_DELAYS_S, repeat(RETRY_DELAYS_S[-1])):
-            with suppress(WaggleError):
+            with suppress(WaggleError):  # the router is not up yet
                 self._add_session(ZenohSession(build_network_config(self.settings), self))
                 return
             if self._closed.wait(delay_s):
