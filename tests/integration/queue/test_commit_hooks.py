@@ -18,6 +18,7 @@ from waggle.workqueue.landing.commit_hooks import (
     build_commit_hook_prompt_hint,
     run_commit_hooks,
 )
+from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
 
 TRAILER = f"Waggle-Result: {'a' * 64}\n"
 MESSAGE = f"feat: add b\n\n{TRAILER}"
@@ -147,3 +148,19 @@ def test_hook_managers_report_missing_tools_with_status_1(
     project.add_hook(".git/hooks/pre-commit", f"echo '{output}'; exit 1")
     outcome = project.try_change({"b.txt": "b\n"})
     assert (bool(outcome.blocker), bool(outcome.rejection)) == (is_blocker, not is_blocker)
+
+
+def test_signing_off_a_merge_keeps_both_parents(project: Project) -> None:
+    tree = f"{project.base}^{{tree}}"
+    parents = [project.git("commit-tree", tree, "-p", project.base, "-m", name) for name in "ab"]
+    merge = project.git("commit-tree", tree, "-p", parents[0], "-p", parents[1], "-m", MESSAGE)
+    project.git("config", "format.signoff", "true")
+    repository, directory = find_repository(str(project.repo_root), {}), str(project.directory)
+    sandbox = backend.select_sandbox(
+        repository, directory, SandboxPolicy(), project.env, choice="none"
+    )
+    test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=project.env)
+    rewrite = rewrite_with_hooks_and_signing(test_env, parents[0], merge, project.env, directory)
+    signed = asyncio.run(rewrite)
+    assert project.git("log", "-1", "--format=%P", signed).split() == parents
+    assert "Signed-off-by" in project.git("log", "-1", signed)
