@@ -54,6 +54,7 @@ from waggle.sync.sync_round import (
     Receive,
     SyncRound,
 )
+from waggle.sync.trial_push import passes_trial_push
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_size, sanitize_line
 
@@ -76,8 +77,7 @@ def publish_withheld_commits(
     """Append entries that publish withheld commits (store/unpushed.py).
 
     A commit is published if its history has been pushed in the meantime, or if the user agrees
-    through `confirm`; return those that still wait for that. One that needs a trial push must also
-    pass it. A refused one is tried again only with `retry`.
+    through `confirm`; return the others. A failed trial push is repeated only with `retry`.
     """
     withheld = unpushed.list_withheld_commits(space.objects, space.name)
     untried = unpushed.list_withheld_commits(space.objects, space.name, "untried")
@@ -87,8 +87,6 @@ def publish_withheld_commits(
     cleared = [commit for commit in dict.fromkeys((*withheld, *untried)) if commit not in remaining]
     if not cleared:
         return remaining
-    from waggle.sync.trial_push import passes_trial_push  # imported lazily: few syncs need it
-
     # The candidate's append may have failed after its commit was withheld.
     proposed = [
         commit

@@ -18,7 +18,6 @@ from waggle.space import LocalSpace
 from waggle.store.unpushed import get_trial_path, read_refusal
 from waggle.utils.files import write_cache_file
 from waggle.utils.text import shorten_id
-from waggle.worktree.commits import NEUTRAL_AUTHOR
 
 TIMEOUT_S = 60.0
 
@@ -29,6 +28,8 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
     Return None if the first remote gave no answer. Other rules than the one about workflows are
     left to the push of the log, which reports them. Any thread may call this.
     """
+    from waggle.worktree.commits import NEUTRAL_AUTHOR  # imported lazily: few syncs need it
+
     # As in a log segment, the commit is only a parent, so its workflows cannot run.
     arguments = ("commit-tree", "--no-gpg-sign", EMPTY_TREE, "-p", commit, "-m", "waggle probe")
     probe, refusal = git.run_text(*arguments, env=NEUTRAL_AUTHOR), ""
