@@ -8,7 +8,6 @@ import os
 from collections.abc import Callable
 
 import msgspec
-from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
@@ -535,17 +534,13 @@ class AttemptRunner:
 
     def _build_claims(self, tree: Worktree, report: AgentReport) -> Claims:
         """Return what the agent reported about its change, including its commit message."""
-        text = (report.message or "").strip()
-        text = text or final_message.find_commit_message(self._read_final_message())
-        text = text or read_agent_message(self.space.repository, tree, self.base)
+        report = reports.complete_report(self.space, report, self._read_final_message())
+        text = report.message or read_agent_message(self.space.repository, tree, self.base)
         message = reports.sanitize_commit_message(self.space, text) if text else ""
         if message is None:
             self._emit(
                 "warning", message="dropped the commit message because it may contain a secret"
             )
-        changes = final_message.find_change_summary(self._read_final_message())
-        summary = report.summary or reports.sanitize_commit_message(self.space, changes)
-        report = replace(report, summary=summary)
         return reports.build_claims(report, self.conversation.tokens, message or None)
 
     def _record_run_end(

@@ -65,6 +65,13 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
     )
 
 
+def complete_report(space: LocalSpace, report: AgentReport, message: str) -> AgentReport:
+    """Return `report` with what it lacks and the agent's final `message` has."""
+    summary = sanitize_commit_message(space, final_message.find_change_summary(message))
+    text = (report.message or "").strip() or final_message.find_commit_message(message)
+    return msgspec.structs.replace(report, message=text, summary=report.summary or summary)
+
+
 def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
     """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
     message = command_lines.abbreviate_home(final_message.strip_terminal_controls(text))
