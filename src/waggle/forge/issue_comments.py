@@ -171,7 +171,8 @@ def _describe_waiting(
     issues = {other.link.task: f"#{number}" for number, other in facts.tasks.items()}
     awaited = [issues.get(other, f"task {shorten_id(other)}") for other in task.scheduled.waits_for]
     working = f"waits for the work on {format_truncated_list(awaited, AWAITED_SHOWN_MAX)}"
-    reason = cycle or f"it {' and '.join(filter(None, (awaited and working, task.link.hold)))}"
+    reasons = (working if awaited else "", task.link.hold)
+    reason = cycle or f"it {' and '.join(filter(None, reasons))}"
     # Closed blockers stay in the key, so that no comment follows each one that is finished.
     blockers = sorted(f"{link.repository}#{link.number}" for link in wanted.links)
     return Notice(

@@ -197,6 +197,13 @@ class _IssueObserver:
         if task is None and number in self._untrusted_tasks:
             raise self._make_untrusted_task_error(self._untrusted_tasks[number])
         wanted = WantedIssue(issue=issue, conversation=self._read_conversation(issue, task))
+        if (
+            task
+            and task.open_pull
+            and wanted.conversation.news
+            and self._is_recorded_pull_merged(task.link)
+        ):
+            return  # the comments are for its next task, once the merge is recorded
         if task is None or self._needs_new_text(wanted, task):
             wanted = self._judge_text(wanted, task)
         if will_have_task(wanted, task):
@@ -349,13 +356,15 @@ class _IssueObserver:
         elif not self._is_merged(link):
             self._unwanted[number] = f"the issue was {'closed' if issue else 'deleted or moved'}"
 
+    def _is_recorded_pull_merged(self, link: forge.TaskIssueLink) -> bool:
+        recorded = self._pulls.get(link.task)
+        pull = self._driver.get_pull_request(recorded.number) if recorded else None
+        return pull is not None and pull.state == "merged"
+
     def _is_merged(self, link: forge.TaskIssueLink) -> bool:
         """Return whether the task's pull request was merged, although the log does not say so."""
-        recorded = self._pulls.get(link.task)
-        if recorded is not None:
-            pull = self._driver.get_pull_request(recorded.number)
-            if pull is not None and pull.state == "merged":
-                return True
+        if self._is_recorded_pull_merged(link):
+            return True
         if not any(item.task == link.task for item in self._snapshot.queue.candidates.values()):
             return False
         # The device that opened it may have been killed before it recorded that.

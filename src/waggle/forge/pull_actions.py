@@ -13,6 +13,7 @@ from waggle.forge import pull_notices
 from waggle.forge.actions import Action, PostComment
 from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_hook_output
+from waggle.forge.issue_stage import needs_more_work
 from waggle.forge.model import CommitStatus, PullRequest
 from waggle.forge.pull_commits import PullCommits, PushRefusedError
 from waggle.forge.pull_description import describe_offer
@@ -234,13 +235,15 @@ class CloseIssue(Action, frozen=True, kw_only=True):
     """Close the issue of a merged pull request. Forges do that only for their default branch."""
 
     number: int
+    pull: PullRequest
+    record: ForgePull
 
     def describe(self) -> str:
-        return f"make sure that issue #{self.number} is closed"
+        return f"make sure that issue #{self.number} is closed, unless it asks for more"
 
     def apply(self, round_: Round, /) -> None:
         issue = round_.driver.get_issue(self.number)
-        if issue is not None and issue.is_open:
+        if issue and issue.is_open and not needs_more_work(round_, issue, self.pull, self.record):
             round_.driver.close_issue(issue)
 
 

@@ -172,8 +172,10 @@ def _plan_ending(lane: Lane, observed: ObservedPull, state: PullsState) -> Itera
         return
     if is_merged:
         issues = state.issue_by_task
-        for number in [issues[item.task] for item in records if item.task in issues]:
-            yield CloseIssue(subject=_format_subject(pull), number=number)
+        for record in (item for item in records if item.task in issues):
+            yield CloseIssue(
+                subject=_format_subject(pull), number=issues[record.task], pull=pull, record=record
+            )
         # Without a commit, the candidate counts as landed whatever the target contains.
         commit = None if is_elsewhere else pull.merge_commit or None
         records = [

@@ -451,7 +451,7 @@ def test_task_that_ended_without_a_merge(forge: MemoryForge, device: Device) -> 
     assert device.get_scheduled(number).state == "ready"
 
 
-@pytest.mark.parametrize("is_merge_seen", [True])
+@pytest.mark.parametrize("is_merge_seen", [True, False])
 def test_reopened_issue_gets_a_new_pull_request(
     forge: MemoryForge, device: Device, *, is_merge_seen: bool
 ) -> None:
@@ -507,7 +507,7 @@ def test_landed_issue_answers_edits_and_commands(
     assert "apply it again" in list_posts(forge, number)[-1]
 
 
-@pytest.mark.parametrize("is_closed_by_forge", [True])
+@pytest.mark.parametrize("is_closed_by_forge", [True, False])
 def test_merge_of_an_outdated_change_does_not_end_the_issue_silently(
     forge: MemoryForge, device: Device, *, is_closed_by_forge: bool
 ) -> None:
