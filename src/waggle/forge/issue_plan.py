@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -19,6 +19,7 @@ from waggle.forge.issue_facts import (
 from waggle.forge.model import IssueLink
 from waggle.forge.round import format_marker
 from waggle.log.entry import Body
+from waggle.state.cycles import find_shortest_cycle
 from waggle.state.forge_entries import REASON_CHARS_MAX, URL_CHARS_MAX, ForgeLink, ForgeTask
 from waggle.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
 from waggle.utils.text import format_truncated_list, sanitize_line
@@ -195,22 +196,10 @@ class _Waits:
 
     def describe_cycle(self, number: int) -> str:
         """Return the hold for an issue that waits for itself, or ""."""
-        cycle = _find_cycle(self._open_blockers, number)
+        cycle = find_shortest_cycle(
+            number, lambda other: sorted(self._open_blockers.get(other, ()))
+        )
         if not cycle:
             return ""
-        path = " -> ".join(f"#{other}" for other in cycle)
+        path = " -> ".join(f"#{other}" for other in (*cycle, number))
         return sanitize_line(f"its blockers form a cycle; remove one: {path}", REASON_CHARS_MAX)
-
-
-def _find_cycle(blockers: Mapping[int, Sequence[int]], start: int) -> tuple[int, ...]:
-    """Return the shortest path from `start` back to itself, or () if there is none."""
-    paths: list[tuple[int, ...]] = [(start,)]
-    seen = {start}
-    for path in paths:
-        for blocker in sorted(blockers.get(path[-1], ())):
-            if blocker == start:
-                return (*path, start)
-            if blocker not in seen:
-                seen.add(blocker)
-                paths.append((*path, blocker))
-    return ()
