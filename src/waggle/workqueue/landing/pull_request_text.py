@@ -5,6 +5,7 @@ Titles, prompts, test names and reasons are other people's and agents' text, so 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from waggle.log.entry import format_writer
@@ -160,7 +161,9 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
         ("It adds files that may be leftovers", verdict.stray_files),
     ):
         yield from [f"{sentence}: {_format_names(names)}."] if names else ()
-    yield from (f"Limit of these tests: {escape_markdown(caveat)}." for caveat in verdict.caveats)
+    for caveat in verdict.caveats:
+        plain = re.sub("canar(ies|y tests)", "waggle's deliberately failing tests", caveat)
+        yield render_inert_markdown(f"Limit of these tests: {' '.join(plain.split())}.")
 
 
 def _format_names(names: Sequence[str]) -> str:
