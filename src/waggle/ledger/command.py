@@ -21,7 +21,7 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, NoReturn
+from typing import IO, NoReturn
 
 import msgspec
 from msgspec import Struct
@@ -309,14 +309,14 @@ def _execute_attempt(
     with open(f"{output_prefix}.out", "w+b") as out, open(f"{output_prefix}.err", "w+b") as err:
         send_report(_RunnerReport(follow=output_prefix))
         status, doubt_reason = _spawn_and_wait(effect_dir, argv, environ, request, effect, out, err)
-        stdout_tail = _read_tail(out, OUT_CHARS_MAX + 1)
+        stdout_tail = read_tail(out, OUT_CHARS_MAX + 1)
         outcome = EffectOutcome(
             state="in doubt" if doubt_reason else effects.classify_exit_status(status),
             ended_ms=now_ms(),
             exit=status,
             out=stdout_tail if len(stdout_tail) <= OUT_CHARS_MAX else "",
             kept=len(stdout_tail) > OUT_CHARS_MAX,
-            said=doubt_reason or _read_tail(err, MESSAGE_CHARS_MAX),
+            said=doubt_reason or read_tail(err, MESSAGE_CHARS_MAX),
         )
     finished, ledger_warning = effect_dir.finish(effect, outcome, request.by)
     return EffectCommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
@@ -328,8 +328,8 @@ def _spawn_and_wait(
     environ: Mapping[str, str],
     request: OnceRequest,
     effect: Effect,
-    out: Any,  # noqa: ANN401 - a file object
-    err: Any,  # noqa: ANN401 - a file object
+    out: IO[bytes],
+    err: IO[bytes],
 ) -> tuple[int, str]:
     """Run the command and return its exit status and the reason its outcome is in doubt, if any."""
     effect_env = {"WAGGLE_KEY": request.key, "WAGGLE_ATTEMPT": str(effect.attempt)}
@@ -354,7 +354,8 @@ def _spawn_and_wait(
     return process.returncode, f"it timed out after {request.limit_s:g} s"
 
 
-def _read_tail(file: Any, size: int) -> str:  # noqa: ANN401 - a file object
+def read_tail(file: IO[bytes], size: int) -> str:
+    """Return the last `size` bytes of `file` as text."""
     length = file.seek(0, os.SEEK_END)
     file.seek(max(0, length - size))
-    return str(file.read().decode(errors="replace"))[-size:]
+    return file.read().decode(errors="replace")[-size:]

@@ -25,6 +25,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.ledger import effects, factory
+from waggle.ledger.command import read_tail
 from waggle.log.entry import Agent
 from waggle.log.statements import find_rejection_reason
 from waggle.space import Draft, LocalSpace
@@ -271,8 +272,7 @@ class Coordinator:
         _, backoff_ms = self._backoffs.get(request.id, (0, BACKOFF_MS // 2))
         backoff_ms = min(BACKOFF_MS_MAX, 2 * backoff_ms)
         self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
-        stderr_file.seek(max(0, stderr_file.seek(0, os.SEEK_END) - MESSAGE_CHARS_MAX))
-        stderr_tail = " ".join(stderr_file.read().decode(errors="replace").split())
+        stderr_tail = " ".join(read_tail(stderr_file, MESSAGE_CHARS_MAX).split())
         self.report_once(
             f"{request.body.effect}: exit status {status}; see `waggle effects`. {stderr_tail}"
         )

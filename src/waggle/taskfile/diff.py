@@ -7,26 +7,27 @@ made elsewhere in the meantime are treated like any other concurrent writes.
 
 from __future__ import annotations
 
-import heapq
 import re
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
-from graphlib import CycleError, TopologicalSorter
 
 from msgspec import Struct, structs
 
 from waggle.taskfile.document import ParsedDocument, TaskEntry
+from waggle.taskfile.formats.model import Omission
 from waggle.taskfile.header import MARK
 from waggle.taskfile.line import (
-    DONE_MARK,
+    LOOKS_DONE_REASON,
+    NO_BULLET_REASON,
     LineError,
     QueueLine,
     format_legacy_line,
     format_line,
     has_checkbox,
+    looks_done,
     parse_line,
 )
 from waggle.taskfile.markdown import Item, normalize_markdown
+from waggle.taskfile.ordering import sort_topologically
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
 
 _UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
@@ -34,16 +35,6 @@ ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
 """What the header promises if the file had no plain bullets left when it was rendered."""
 CHECKBOX_HINT = "a new `- [ ]` line adds a task"
 """What it promises instead if the file keeps plain bullets as notes."""
-LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
-NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
-
-
-class RefusedLine(Struct, frozen=True):
-    """A line that could not be imported, with its line number and the reason."""
-
-    number: int
-    text: str
-    reason: str
 
 
 class NewLine(Struct, frozen=True):
@@ -74,7 +65,7 @@ class QueueEdits(Struct, frozen=True, kw_only=True):
     """New lines, each after the lines that it depends on."""
     edits: tuple[EditedLine, ...]
     removals: tuple[RenderedLine, ...]
-    refused: tuple[RefusedLine, ...]
+    refused: tuple[Omission, ...]
     task_by_line: Mapping[int, str] = {}
     """The task of each line that was already in the rendering, by line number."""
     notes: tuple[TaskEntry, ...] = ()
@@ -130,7 +121,7 @@ class _Comparison:
         self.normalized: dict[str, str] = {}
         self.adds: list[NewLine] = []
         self.edits: list[EditedLine] = []
-        self.refused: list[RefusedLine] = []
+        self.refused: list[Omission] = []
         self.task_by_line: dict[int, str] = {}
         self.matched: set[str] = set()
         self.changed: set[str] = set()
@@ -139,7 +130,7 @@ class _Comparison:
     def classify_line(self, entry: TaskEntry) -> None:
         number, source_text = entry.number, entry.item.text
         if entry.is_unmarked:
-            self.refused.append(RefusedLine(number, source_text, NO_BULLET_REASON))
+            self.refused.append(Omission(number, source_text, NO_BULLET_REASON))
             return
         if entry.section_state == "open" and (seq := self._find_rendered_seq(entry.content)):
             self.matched.add(seq)
@@ -148,7 +139,7 @@ class _Comparison:
         try:
             line = self._parse_line(source_text)
         except LineError as error:
-            self.refused.append(RefusedLine(number, source_text, str(error)))
+            self.refused.append(Omission(number, source_text, str(error)))
             self.matched |= _extract_seq_numbers(source_text)
             return
         is_reopened = line.seq in self.rows and has_checkbox(source_text)
@@ -224,7 +215,7 @@ class _Comparison:
             if len(same_title) != 1:
                 if looks_done(new_line.line, new_line.source_text):
                     self.refused.append(
-                        RefusedLine(new_line.number, new_line.source_text, LOOKS_DONE_REASON)
+                        Omission(new_line.number, new_line.source_text, LOOKS_DONE_REASON)
                     )
                 else:
                     self.adds.append(new_line)
@@ -256,13 +247,13 @@ class _Comparison:
             missing = set(edit.line.depends) - known_numbers
             if missing and "depends" in edit.fields:
                 unresolved.append(
-                    RefusedLine(
+                    Omission(
                         edit.number,
                         edit.source_text,
                         _UNKNOWN_DEPENDENCY_REASON.format(min(missing)),
                     )
                 )
-        refused_lines = {(refusal.number, refusal.text) for refusal in unresolved}
+        refused_lines = {(refusal.line, refusal.text) for refusal in unresolved}
         return QueueEdits(
             adds=tuple(ordered),
             edits=tuple(
@@ -273,7 +264,7 @@ class _Comparison:
                 for seq, row in self.rows.items()
                 if seq not in self.matched and row.line.state == "open"
             ),
-            refused=tuple(sorted([*self.refused, *unresolved], key=lambda refusal: refusal.number)),
+            refused=tuple(sorted([*self.refused, *unresolved], key=lambda refusal: refusal.line)),
             task_by_line=self.task_by_line,
         )
 
@@ -296,15 +287,6 @@ class _Comparison:
         return linked
 
 
-def looks_done(line: QueueLine, source_text: str) -> bool:
-    """Return whether a line without a checkbox is struck out or otherwise marked as done."""
-    return (
-        line.state == "open"
-        and not has_checkbox(source_text)
-        and DONE_MARK.fullmatch(line.title) is not None
-    )
-
-
 def _drop_unknown_dependencies(new_line: NewLine, unknown: Collection[str]) -> NewLine:
     """Return `new_line` without its dependencies on the `unknown` numbers."""
     depends = tuple(number for number in new_line.line.depends if number not in unknown)
@@ -322,37 +304,26 @@ def _extract_seq_numbers(source_text: str) -> set[str]:
 
 def _sort_by_dependencies(
     adds: Sequence[NewLine], known_numbers: set[str]
-) -> tuple[list[NewLine], set[str], list[RefusedLine]]:
+) -> tuple[list[NewLine], set[str], list[Omission]]:
     """Return new lines in dependency order, all known numbers, and the unresolvable lines."""
     by_number = {new_line.line.seq: new_line for new_line in adds if new_line.line.seq}
-    order = TopologicalSorter(
-        {
-            new_line.number: [
-                by_number[dependency].number
-                for dependency in new_line.line.depends
-                if dependency in by_number
-            ]
-            for new_line in adds
+    edges = {
+        new_line.number: {
+            by_number[seq].number for seq in new_line.line.depends if seq in by_number
         }
-    )
-    with suppress(CycleError):  # Lines outside the cycle are still returned.
-        order.prepare()
+        for new_line in adds
+    }
     remaining, ordered, unresolved = {new_line.number: new_line for new_line in adds}, [], []
-    ready = sorted(order.get_ready())
-    while ready:  # Take the earliest line first, because tasks start in the order they were added.
-        number = heapq.heappop(ready)
-        new_line = remaining[number]
-        if known_numbers.issuperset(new_line.line.depends):
+    # The earliest line comes first, because tasks start in the order they were added.
+    for number in sort_topologically(edges, {number: set() for number in edges}):
+        if known_numbers.issuperset(remaining[number].line.depends):
+            known_numbers.add(remaining[number].line.seq)
             ordered.append(remaining.pop(number))
-            known_numbers.add(new_line.line.seq)
-        order.done(number)
-        for unblocked in order.get_ready():
-            heapq.heappush(ready, unblocked)
     for new_line in adds:
         if new_line.number in remaining:
             missing = min(set(new_line.line.depends) - known_numbers)
             unresolved.append(
-                RefusedLine(
+                Omission(
                     new_line.number,
                     new_line.source_text,
                     _UNKNOWN_DEPENDENCY_REASON.format(missing),

@@ -11,7 +11,6 @@ import re
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
-from textwrap import dedent
 
 from msgspec import Struct, structs
 
@@ -29,7 +28,7 @@ from waggle.taskfile.line import (
     starts_with_attribute,
     strip_checkbox,
 )
-from waggle.taskfile.markdown import Block, Item, parse_blocks
+from waggle.taskfile.markdown import Block, Item, parse_blocks, read_details
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
 REFUSED_SECTION = "Not understood"
@@ -104,20 +103,12 @@ class ParsedDocument(Struct, frozen=True, kw_only=True):
 
     def get_item_notes(self, item: Item) -> str:
         """Return the text below `item` that belongs to it, excluding nested tasks."""
-        if item.stop == item.text_end:
-            return ""
         first, last = (
             bisect_left(self.entries, index, key=lambda entry: entry.item.start)
             for index in (item.text_end, item.stop)
         )
-        nested = self.entries[first:last]
-        task_lines = {line for entry in nested for line in range(entry.item.start, entry.item.stop)}
-        rows = (
-            self.lines[index]
-            for index in range(item.text_end, item.stop)
-            if index not in task_lines
-        )
-        return dedent("\n".join(row.rstrip() for row in rows)).strip()
+        stops = {entry.item.start: entry.item.stop for entry in self.entries[first:last]}
+        return read_details(self.lines, item, stops)
 
 
 def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:

@@ -99,8 +99,9 @@ def _rewrite_file(space: LocalSpace, existing: QueueFile, outcome: ImportOutcome
     outcome.rewritten = header.read_text_file(existing.path) == existing.text
     outcome.was_edited = not outcome.rewritten
     if outcome.rewritten:
-        reasons = {(line.line, line.text): line.reason for line in outcome.refused}
-        text = render_queue_and_save_snapshot(space, existing, outcome.task_by_line, reasons)
+        text = render_queue_and_save_snapshot(
+            space, existing, outcome.task_by_line, outcome.refused
+        )
         header.write_if_changed(existing.path, text)
     else:
         outcome.notes.append(

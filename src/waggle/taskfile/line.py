@@ -42,6 +42,8 @@ _MARKUP = re.compile(
     r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"
 )
 _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
+LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
+NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 
 
 class LineError(ValueError):
@@ -88,6 +90,15 @@ def strip_checkbox(text: str) -> str:
     """Return `text` without the checkbox that it starts with, if any."""
     match = _CHECKBOX.match(text)
     return text[match.end() :] if match else text
+
+
+def looks_done(line: QueueLine, source_text: str) -> bool:
+    """Return whether a line without a checkbox is struck out or otherwise marked as done."""
+    return (
+        line.state == "open"
+        and not has_checkbox(source_text)
+        and DONE_MARK.fullmatch(line.title) is not None
+    )
 
 
 def format_line(line: QueueLine) -> str:

@@ -17,6 +17,7 @@ from waggle.state.task_entries import (
 )
 from waggle.taskfile import work_units
 from waggle.taskfile.formats.model import (
+    STATUS_BY_STATE,
     Omission,
     ParsedTaskList,
     SourceTask,
@@ -31,7 +32,6 @@ from waggle.taskfile.writer import NOTES_SEPARATOR, ImportOutcome, PlannedChange
 from waggle.utils.text import format_count, format_truncated_list
 
 _STATES: dict[Status, State] = {"done": "done", "cancelled": "dropped", "deferred": "dropped"}
-_STATUSES: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
 _PARENT_DETAILS_CHARS_MAX = 2000
 _SUBTASKS_HINT = "Its sub-tasks are separate tasks that are done first. Finish what they left."
 
@@ -163,7 +163,7 @@ def _apply_statuses(items: Sequence[SourceTask], statuses: Mapping[str, State]) 
     meanings = {normalize_word(name) or name: state for name, state in statuses.items()}
     for item in items:
         if state := meanings.get(normalize_word(item.status_text) or item.status_text):
-            item.status = _STATUSES[state]
+            item.status = STATUS_BY_STATE[state]
 
 
 def _drop_orphaned_subtasks(items: Sequence[SourceTask]) -> list[str]:

@@ -6,8 +6,9 @@ Files are never regenerated from this structure. Callers replace individual line
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
+from textwrap import dedent
 from typing import Literal
 
 from markdown_it import MarkdownIt
@@ -95,6 +96,18 @@ def _get_inline_renderer() -> MarkdownIt:
 def normalize_markdown(text: str) -> str:
     """Return the rendered form of `text`, which Markdown formatters do not change."""
     return str(_get_inline_renderer().renderInline(" ".join(text.split())))
+
+
+def read_details(lines: Sequence[str], item: Item, task_stops: Mapping[int, int]) -> str:
+    """Return the text below `item`. `task_stops` has the end of each task, by its first line."""
+    rows, index = [], item.text_end
+    while index < item.stop:
+        if index in task_stops:
+            index = task_stops[index]
+        else:
+            rows.append(lines[index].rstrip())
+            index += 1
+    return dedent("\n".join(rows)).strip()
 
 
 def parse_blocks(lines: Sequence[str]) -> list[Block]:

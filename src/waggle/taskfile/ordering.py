@@ -62,7 +62,7 @@ def order_tasks(tasks: Sequence[SourceTask], excluded: Collection[int]) -> Order
             }
         if is_finished(tasks[index]):  # It waits for nothing, so its cycles do no harm.
             implied[index], stated[index] = implied[index] | stated[index], set()
-    order = _sort_topologically(stated, implied)
+    order = sort_topologically(stated, implied)
     positions = {index: position for position, index in enumerate(order)}
     cyclic = stated.keys() - positions.keys()
     depends = {
@@ -97,7 +97,7 @@ def _list_inherited_dependencies(
     return inherited
 
 
-def _sort_topologically(
+def sort_topologically(
     stated: Mapping[int, set[int]], implied: Mapping[int, set[int]]
 ) -> list[int]:
     """Order the nodes, lowest first. If no node is ready, ignore one node's `implied` edges."""

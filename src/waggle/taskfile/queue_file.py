@@ -19,18 +19,18 @@ from waggle.state.duplicate_titles import (
 )
 from waggle.state.tasks import Task
 from waggle.taskfile import header
-from waggle.taskfile.diff import ANY_BULLET_HINT, CHECKBOX_HINT, RefusedLine, diff_against_snapshot
+from waggle.taskfile.diff import ANY_BULLET_HINT, CHECKBOX_HINT, diff_against_snapshot
 from waggle.taskfile.document import (
     END_MARKER,
     REFUSED_SECTION,
     DocumentParts,
     ParsedDocument,
-    RefusalReasons,
     parse_document,
     render_new_document,
     rewrite_document,
 )
 from waggle.taskfile.formats.detect import is_markdown
+from waggle.taskfile.formats.model import Omission
 from waggle.taskfile.import_keys import find_replacement_tasks
 from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
@@ -78,7 +78,7 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
     """Return the up-to-date text of QUEUE.md; raise `would_lose` if it has unimported edits."""
     text = header.read_text_file(path)
     if text is None:
-        return render_queue_and_save_snapshot(space, None, {}, {})
+        return render_queue_and_save_snapshot(space, None, {}, ())
     rendered = header.parse_rendered_file(text)
     if rendered is None or not is_markdown(path, text):
         raise build_foreign_file_error(path)
@@ -87,7 +87,7 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
     has_user_text = END_MARKER in text or f"## {REFUSED_SECTION}" in text or has_indented_notes
     is_only_generated = text.startswith(header.MARK) and not has_user_text
     if snapshot and is_only_generated and not rendered.is_edited:
-        return render_queue_and_save_snapshot(space, None, {}, {})
+        return render_queue_and_save_snapshot(space, None, {}, ())
     existing = parse_queue_file(space, path, text)
     if existing is None:
         raise build_foreign_file_error(path)
@@ -100,26 +100,20 @@ def render_queue_text(space: LocalSpace, path: str) -> str:
             f"{path} has been edited since it was rendered",
             f"Import the edits first: `waggle import {shlex.quote(path)}`.",
         )
-    return render_queue_and_save_snapshot(
-        space, existing, changes.task_by_line, map_refused_lines_to_reasons(changes.refused)
-    )
-
-
-def map_refused_lines_to_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
-    """Return the reason for each refused line, keyed by its number and text."""
-    return {(line.number, line.text): line.reason for line in refused}
+    return render_queue_and_save_snapshot(space, existing, changes.task_by_line, changes.refused)
 
 
 def render_queue_and_save_snapshot(
     space: LocalSpace,
     existing: QueueFile | None,
     task_by_line: Mapping[int, str],
-    refused: RefusalReasons,
+    refusals: Iterable[Omission],
 ) -> str:
     """Render the current queue around the user's text, and save its snapshot.
 
-    `task_by_line` has the task of each recognized line, and `refused` the reasons for the others.
+    `task_by_line` has the task of each recognized line, and `refusals` are the others.
     """
+    refused = {(refusal.line, refusal.text): refusal.reason for refusal in refusals}
     entries = existing.layout.entries if existing else ()
     removed_ids = {item.id for item in tasks.list_removed_tasks(space.refresh_view())} & {
         *task_by_line.values()

@@ -42,7 +42,7 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     prose = existing.layout.prose_line_count
     return ImportOutcome(
         format="queue",
-        refused=[Omission(line.number, line.text, line.reason) for line in changes.refused],
+        refused=list(changes.refused),
         skipped=[
             Omission(note.number, note.item.text, NO_CHECKBOX_REASON) for note in changes.notes
         ],
@@ -92,8 +92,6 @@ class QueueImporter:
         self._imported_elsewhere = self._find_imported_elsewhere() if changes.adds else {}
         self._pending: list[tuple[NewLine, Draft, str]] = []
         """New lines whose tasks have not been appended yet."""
-        self._pending_numbers: set[str] = set()
-        """The numbers of those lines."""
 
     def apply_edits(self) -> ImportOutcome:
         """Append the entries. A rejected entry marks its line as not imported."""
@@ -172,7 +170,7 @@ class QueueImporter:
 
     def _add_task(self, new_line: NewLine) -> None:
         line, source_text = new_line.line, new_line.source_text
-        if not self._pending_numbers.isdisjoint(line.depends):
+        if line.depends and any(other.line.seq in line.depends for other, *_ in self._pending):
             self._flush_pending()
         self._occurrences[source_text] += 1
         key_suffix = f"{digest_text(source_text)} {self._occurrences[source_text]}"
@@ -190,7 +188,6 @@ class QueueImporter:
         )
         draft = Draft(body=body, key=self._build_idempotency_key(f"add {key_suffix}"))
         self._pending.append((new_line, draft, key_suffix))
-        self._pending_numbers.add(line.seq)
         if (
             line.agent
             or new_line.unknown_dependencies
@@ -201,7 +198,7 @@ class QueueImporter:
 
     def _flush_pending(self) -> None:
         """Append the pending tasks together, or one by one if any is refused."""
-        pending, self._pending, self._pending_numbers = self._pending, [], set()
+        pending, self._pending = self._pending, []
         results = self.writer.append_each([draft for _, draft, _ in pending])
         for (new_line, _, key_suffix), result in zip(pending, results, strict=True):
             with catch_line_errors(self.outcome.refused, new_line.number, new_line.source_text):

@@ -198,9 +198,9 @@ def test_invalid_line_and_its_task_are_kept() -> None:
     )
     assert not changes.removals
     first, second = changes.refused
-    assert (first.number, first.text) == (2, "- [seq:1] [priority:urgent] old")
+    assert (first.line, first.text) == (2, "- [seq:1] [priority:urgent] old")
     assert "is not listed" in second.reason
-    reason = {(item.number, item.text): item.reason for item in changes.refused}
+    reason = {(item.line, item.text): item.reason for item in changes.refused}
     text = HEAD + "- [seq:1] [priority:urgent] old\n- [seq:100] done long ago"
     rewritten_text = (
         HEAD + rewrite_document(parse_document(text), build_content(old), {}, reason).after

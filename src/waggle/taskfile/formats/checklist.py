@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from textwrap import dedent
 
 from msgspec import Struct
 
@@ -96,18 +95,6 @@ def build_task(
         status_text=f"[{entry.mark}]" if entry.mark else "",
         optional=entry.optional,
     )
-
-
-def read_details(lines: Sequence[str], item: Item, task_stops: Mapping[int, int]) -> str:
-    """Return the text below `item`. `task_stops` has the end of each task, by its first line."""
-    rows, index = [], item.text_end
-    while index < item.stop:
-        if index in task_stops:
-            index = task_stops[index]
-        else:
-            rows.append(lines[index].rstrip())
-            index += 1
-    return dedent("\n".join(rows)).strip()
 
 
 def list_skipped_items(

@@ -24,7 +24,7 @@ from waggle.taskfile.formats import (
 )
 from waggle.taskfile.formats.json_values import Record
 from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
-from waggle.taskfile.limits import TASKS_MAX, check_limit
+from waggle.taskfile.limits import JSON_VALUES_MAX, TASKS_MAX, check_limit
 from waggle.utils.text import format_truncated_list, sanitize_line
 
 _JSON_SUFFIXES = frozenset({".json", ".jsonl", ".ndjson"})
@@ -116,7 +116,8 @@ def _read_list(
 
 
 def _read_json(text: str, tag: str | None) -> ParsedTaskList:
-    json_values.check_json_size(text)
+    # Decoding could otherwise take too much memory.
+    check_limit(sum(map(text.count, ",[{")), JSON_VALUES_MAX, "commas and brackets")
     if _JSON_LINES_START.match(text):
         return _read_issues(_decode_json_lines(text))
     document = json_values.decode_json(text)

@@ -9,15 +9,10 @@ import msgspec
 
 from waggle.errors import WaggleError
 from waggle.taskfile.formats.model import build_format_error
-from waggle.taskfile.limits import JSON_VALUES_MAX, TASKS_MAX, check_limit
+from waggle.taskfile.limits import TASKS_MAX, check_limit
 from waggle.utils.parsing import InputLimitError, parse_nested
 
 Record = Mapping[str, object]
-
-
-def check_json_size(text: str) -> None:
-    """Raise `limit` if decoding `text` could take too much memory."""
-    check_limit(sum(map(text.count, ",[{")), JSON_VALUES_MAX, "commas and brackets")
 
 
 def decode_json(text: str, first_line: int = 1) -> object:

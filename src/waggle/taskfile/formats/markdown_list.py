@@ -5,22 +5,25 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 
-from waggle.state.task_entries import State
-from waggle.taskfile.diff import LOOKS_DONE_REASON, NO_BULLET_REASON, looks_done
 from waggle.taskfile.document import ParsedDocument, TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
 from waggle.taskfile.formats.model import (
+    STATUS_BY_STATE,
     Omission,
     ParsedTaskList,
     SourceTask,
-    Status,
     build_format_error,
 )
 from waggle.taskfile.formats.vocabulary import FIELD_NAMES, parse_field_name, parse_stated_status
-from waggle.taskfile.line import LineError, has_checkbox, parse_line
+from waggle.taskfile.line import (
+    LOOKS_DONE_REASON,
+    NO_BULLET_REASON,
+    LineError,
+    has_checkbox,
+    looks_done,
+    parse_line,
+)
 from waggle.utils.text import format_count
-
-_STATUSES: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
 
 
 def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> ParsedTaskList:
@@ -108,7 +111,7 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
         id=line.seq,
         title=line.title,
         details=details,
-        status=_STATUSES[state],
+        status=STATUS_BY_STATE[state],
         priority=line.priority,
         labels=line.labels,
         depends=line.depends,

@@ -7,8 +7,10 @@ from typing import Literal
 from msgspec import Struct, field
 
 from waggle.errors import WaggleError
+from waggle.state.task_entries import State
 
 Status = Literal["open", "started", "blocked", "deferred", "done", "cancelled", "unknown"]
+STATUS_BY_STATE: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
 Format = Literal[
     "markdown", "spec-kit", "kiro", "openspec", "backlog", "task-master", "ralph", "beads",
     "github", "jira", "linear", "csv", "headings",

@@ -14,6 +14,7 @@ from waggle.taskfile.formats.checklist import ListItem
 from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, Status
 from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.headings import format_heading_path, get_section_kind
+from waggle.taskfile.markdown import read_details
 
 _ID = re.compile(r"\d{1,3}[a-z]?(?:\.\d{1,3}[a-z]?){0,5}\b")
 _TASK_START = re.compile(
@@ -66,7 +67,7 @@ def _read_checkbox(
         entry,
         match["id"].upper() if match else "",
         title,
-        checklist.read_details(lines, entry.item, stops),
+        read_details(lines, entry.item, stops),
         _KIRO_MARKS if is_kiro else checklist.MARKS,
     )
     task.optional = task.optional or bool(match and match["optional"])

@@ -14,6 +14,7 @@ from waggle.taskfile.formats.heading_plan import BOLD_TITLE_LEVEL, PlanSection
 from waggle.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.headings import format_heading_path
+from waggle.taskfile.markdown import read_details
 
 _ID = re.compile(r"T\d{2,4}(?:[a-z]|\.\d+)?\b", re.IGNORECASE)
 _TAG = r"\[(?:P|US ?\d+\w?|[A-Z][\w ,+-]{0,20})\](?!\()"
@@ -90,7 +91,7 @@ def _read_checkbox(
 ) -> tuple[SourceTask, str | None]:
     """Return a task and its parallel group."""
     task_id, tags, title = _split_task_text(entry.text)
-    details = checklist.read_details(lines, entry.item, stops)
+    details = read_details(lines, entry.item, stops)
     task = checklist.build_task(entry, task_id, title, details)
     task.labels = tuple(tag for tag in tags if tag != "P")
     return task, format_heading_path(entry.headings) if "P" in tags else None
