@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import os
 from collections.abc import Callable, Coroutine, Mapping
@@ -157,11 +158,13 @@ class Context:
         """A digest of the request; see log/line.py."""
         self._space: LocalSpace | None = None
         self._space_is_borrowed = False
+        self._announce = functools.cache(lambda text: self.emit("notice", text))
+        """Emits each notice once, although several threads may have a reason to give it."""
 
     def use_already_open_space(self, space: LocalSpace) -> None:
         """Use a space that is already open, and leave it open afterwards."""
         self._space, self._space_is_borrowed = space, True
-        space.on_notice = lambda text: self.emit("notice", text)
+        space.on_notice = self._announce
 
     def execute(self, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
         """Run a command. All interfaces use this, so that a restricted context can refuse it.
@@ -359,7 +362,7 @@ class Context:
         from waggle.state.registry import FOLDS
 
         space = LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
-        space.on_notice = lambda text: self.emit("notice", text)
+        space.on_notice = self._announce
         return space
 
     def reopen_space(self) -> None:

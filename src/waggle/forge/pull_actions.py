@@ -206,7 +206,10 @@ class ReportRevision(Action, frozen=True, kw_only=True):
     def apply(self, round_: Round, /) -> None:
         git = PullCommits(round_.space, round_.take_snapshot(), round_.merge_cache, round_.environ)
         head, candidate = self.new.head or "", self.new.candidate
-        summary = render_inert_markdown(read_summary(round_.space.view.db, candidate))
+        queued = round_.take_snapshot().queue.candidates
+        old, new = (queued.get(item.candidate) for item in (self.old, self.new))
+        message = new.message if new and not (old and old.message == new.message) else ""
+        summary = render_inert_markdown(read_summary(round_.space.view.db, candidate) or message)
         paths = git.list_revised_paths(self.old.head, head)
         notice = pull_notices.describe_revision(head, candidate, summary, paths)
         with _ignore_refusal():  # a locked conversation must not keep the revision from its record

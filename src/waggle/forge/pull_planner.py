@@ -298,9 +298,7 @@ def _plan_updates(
             number=pull.number,
         )
     yield from _plan_text(lane, observed, None if lane.overlap else offer)
-    # The queue's results are about other contents until it has the record of these.
-    is_known = all(before.get(item.task, item).commit == item.commit for item in records)
-    if is_current and is_known and (status := _find_status_change(lane, observed)):
+    if is_current and (status := _find_status_change(lane, observed)):
         yield SetStatus(subject=subject, pull=pull, status=status)
     yield from _plan_notices(observed, [*plan.stops, *plan.notices])
     if records[0].labeled and not needs_human:

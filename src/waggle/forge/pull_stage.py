@@ -254,7 +254,9 @@ class _Observer:
         queued = self._snapshot.queue.candidates.get(own[0])
         tested = (queued.base, queued.commit) if queued and queued.published_change else None
         if status and status.state == "success" and tested != lane.open_pull.head.shared:
-            status = replace(status, description="tested without the changes that others pushed")
+            # The queue is about to learn of those changes, except in a batch.
+            without = replace(status, description="tested without the changes that others pushed")
+            status = without if lane.issue is None else pull_offers.WAITING_STATUS
         states = [check.state for check in lane.open_pull.checks if check.name == STATUS_NAME]
         if self._has_tests and not lane.open_pull.head.is_own and "success" not in states:
             status = status or pull_offers.WAITING_STATUS

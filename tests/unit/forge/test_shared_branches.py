@@ -66,7 +66,9 @@ def test_revision_keeps_what_was_pushed_meanwhile(
     forge.push_commit("main", "unrelated", "text\n")
     forge.repository.merge(pull.branch, "main", "Update branch")
     theirs = forge.push_commit(pull.branch, "theirs", "theirs\n")
-    settle(device)
+    pass_branch_tests(device)
+    statuses = [step for step in settle(device) if "set the status" in step]
+    assert [WAITING_STATUS.description in step for step in statuses] == [True]
     head = get_only_pull(forge).head
     assert run_git(device, "log", "-1", "--format=%P", head) == theirs
     assert run_git(device, "diff", "--name-only", theirs, head) == "greeting.txt"
