@@ -86,4 +86,6 @@ def _summarize_queue(snapshot: Snapshot) -> Hashable:
         if scheduled.state in {"done", "review", "needs_input", "failed"}
     )
     is_tested = (snapshot.has_passing_tip, snapshot.for_review_branch().has_passing_tip)
-    return snapshot.review_tips, is_tested, outcomes
+    # A revision that fails leaves all of the above as it was, and may fit into one slow round.
+    failed = sum(item.outcome == "spent" for item in snapshot.queue.attempts if item.revises)
+    return snapshot.review_tips, is_tested, outcomes, failed
