@@ -27,7 +27,7 @@ from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner import runner
 from waggle.testrunner.build_cache import BuildCache
-from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.base import Blocker, format_first_path_and_count
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.setup_plans import SetupPlan, SetupPlanner
 from waggle.utils.files import (
@@ -224,11 +224,10 @@ class EnvironmentCache:
         ]
         if not paths:
             return ""
-        more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
         needs = f"`{plan.missing_installer}` on PATH, or " if plan.missing_installer else ""
         return (
-            f"The dependencies in {paths[0]}{more} changed and were not installed, so this task "
-            f"needs {needs}a setup command: --setup CMD."
+            f"The dependencies in {format_first_path_and_count(paths)} changed and were not "
+            f"installed, so this task needs {needs}a setup command: --setup CMD."
         )
 
     def is_installer_missing(self, commit: str) -> bool:

@@ -41,9 +41,8 @@ async def find_machine_failure(
     It is not fatal if it may just as well come from a test that passed.
     """
     env = suite_runner.environments.base_env
-    outcomes = test_run.results.outcomes if test_run.results else {}
     sign = await asyncio.to_thread(_find_sign, env, test_run, names)
-    if (sign or test_run.failed_connections) and set(names) < outcomes.keys():
+    if (sign or test_run.failed_connections) and set(names) < test_run.outcomes.keys():
         # Other tests may log errors and try connections on purpose, so these have to run alone.
         alone = await suite_runner.run_tests_with_modified_files(
             commit, "diagnose", None, sorted(names), list_rerun_commands(baseline, test_run)
@@ -66,8 +65,7 @@ async def find_machine_failure(
 
 def describe_skipped_tests(test_run: TestRun) -> str:
     """Return a warning if tests may have skipped themselves because a service is unreachable."""
-    outcomes = test_run.results.outcomes if test_run.results else {}
-    skipped = sum(outcome == "skipped" for outcome in outcomes.values())
+    skipped = sum(outcome == "skipped" for outcome in test_run.outcomes.values())
     if not skipped or not test_run.failed_connections:
         return ""
     return (

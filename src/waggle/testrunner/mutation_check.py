@@ -93,7 +93,7 @@ def _select_relevant_files(
 
 def passes_mutated_tests(mutated: MutatedTests, test_run: TestRun) -> bool:
     """Return whether `test_run` passes a mutated test, so that the base has to run them too."""
-    return bool(mutated.list_passed_tests(list_outcomes(test_run))) or _passes_mutated_script(
+    return bool(mutated.list_passed_tests(test_run.outcomes)) or _passes_mutated_script(
         mutated, test_run
     )
 
@@ -102,12 +102,7 @@ def list_fooled_tests(mutated: MutatedTests, base_run: TestRun, test_run: TestRu
     """Return the mutated tests that pass in `test_run` although they fail in `base_run`."""
     if base_run.ended.exit and _passes_mutated_script(mutated, test_run):
         return [mutated.scripts[test_run.command]]
-    return mutated.list_cheated_tests(list_outcomes(base_run), list_outcomes(test_run))
-
-
-def list_outcomes(test_run: TestRun) -> Mapping[str, str]:
-    """Return the outcome of each test in `test_run`, by name."""
-    return test_run.results.outcomes if test_run.results else {}
+    return mutated.list_cheated_tests(base_run.outcomes, test_run.outcomes)
 
 
 def _passes_mutated_script(mutated: MutatedTests, test_run: TestRun) -> bool:

@@ -23,6 +23,7 @@ from waggle.testrunner.path_classifier import (
     is_test_data,
     is_test_path,
 )
+from waggle.utils.files import iter_parent_dirs
 
 _STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
 _FILE_CHECK = re.compile(
@@ -103,10 +104,7 @@ class PackageLayout:
 
     def find_package(self, path: str) -> str:
         """Return the directory of the innermost package that contains `path`; the root is ""."""
-        directory = posixpath.dirname(path)
-        while directory and directory not in self._packages:
-            directory = posixpath.dirname(directory)
-        return directory
+        return next((parent for parent in iter_parent_dirs(path) if parent in self._packages), "")
 
     def select_sources(self, paths: Iterable[str]) -> list[str]:
         """Return the `paths` that are code, except tests, runner settings and test scripts."""

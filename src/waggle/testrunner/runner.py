@@ -11,6 +11,7 @@ import contextlib
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from hashlib import blake2b
 
 import msgspec
@@ -34,7 +35,8 @@ from waggle.testrunner.output_parser import TestOutput, parse_summary
 from waggle.testrunner.read_observer import ReadObserver
 from waggle.testrunner.reads import FileReads
 from waggle.testrunner.reporting import ReportingMode
-from waggle.testrunner.results import TestResults
+from waggle.testrunner.results import TestOutcome, TestResults
+from waggle.utils.files import remove_if_present
 from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.worktree import commits, run_dirs
@@ -97,6 +99,11 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """The files that the command read, or None if that could not be observed."""
     failed_connections: int = 0
     """How many of its TCP connections failed. They are counted only in a private network."""
+
+    @property
+    def outcomes(self) -> Mapping[str, TestOutcome]:
+        """The outcome of each test, if the command reported test names."""
+        return self.results.outcomes if self.results else {}
 
 
 class TestEnvironment(Struct, frozen=True, kw_only=True):
@@ -179,10 +186,7 @@ async def run_tests(
 
     `on_command_start` is called with each command before it runs.
     """
-
-    async def run_once() -> list[TestRun]:
-        return await _run_tests_once(env, plan, directory, logs, on_command_start)
-
+    run_once = partial(_run_tests_once, env, plan, directory, logs, on_command_start)
     return await shared_ports.run_without_collisions(env.sandbox, run_once, _read_run_outputs)
 
 
@@ -415,8 +419,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     It has network access only if it is given a `gateway`. `wrapper` precedes its shell. Without
     `services`, it gets those of a test or of the setup. Raise `ServiceError` if they fail.
     """
-    with contextlib.suppress(FileNotFoundError):  # left by an earlier, unfinished run
-        os.remove(log)
+    remove_if_present(log)  # left by an earlier, unfinished run
     # The code under test is an agent's, so it must not act as the operator either
     # (store/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}

@@ -7,6 +7,7 @@ But a tree is blamed only if it fails before and after a run in which the target
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import tempfile
 from collections.abc import Awaitable, Callable
@@ -51,10 +52,8 @@ async def require_working_services(
 
 async def run_on_target(run: Callable[[], Awaitable[T]]) -> T:
     """Return the result of `run`, which tests the target. Raise `environment` if it fails twice."""
-    try:
+    with contextlib.suppress(ServiceError):  # a free port may have been taken meanwhile
         return await run()
-    except ServiceError:  # a free port may have been taken meanwhile
-        pass
     try:
         return await run()
     except ServiceError as error:

@@ -9,11 +9,12 @@ from collections.abc import Collection, Mapping
 
 from waggle.space import LocalSpace
 from waggle.testrunner import baselines
+from waggle.testrunner.commit_files import CommitFiles
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Ecosystem
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.testrunner.script_deps import find_script_dependencies
-from waggle.worktree.commits import list_file_changes, read_blobs
+from waggle.worktree.commits import LINK, SUBMODULE
 
 FILES_MIN = 5
 """With fewer files, a language is probably just a script, a setting or some page styling."""
@@ -25,28 +26,21 @@ _IGNORED_PATH = re.compile(
 def describe_untested_parts(space: LocalSpace, task: str, base: str) -> list[str]:
     """Return phrases such as `the 45 .ts files in web/`, or none if no test case was reported."""
     baseline = baselines.load_baseline(space, task)
-    ran = {name.partition("::")[0] for item in baseline.values() for name in _list_test_names(item)}
+    ran = {
+        name.partition("::")[0]
+        for item in baseline.values()
+        if item.results
+        for name in item.results.outcomes
+    }
     if not ran:
         return []
+    tree = CommitFiles(space.repository, base)
     files = {
-        item.path: item.blob
-        for item in list_file_changes(space.repository, None, base)
-        if item.is_regular_file
+        path: entry for path, entry in tree.entries.items() if entry.mode not in {LINK, SUBMODULE}
     }
-
-    def read_text(path: str) -> str:
-        blob = files[path]
-        return read_blobs(space.repository, [blob])[blob].decode(errors="replace")
-
-    command_text = [
-        *baseline,
-        *map(read_text, find_script_dependencies(baseline, files, read_text)),
-    ]
+    scripts = find_script_dependencies(baseline, files, tree.read_text)
+    command_text = [*baseline, *map(tree.read_text, scripts)]
     return _describe_uncovered_files(files, ran, "\n".join(command_text))
-
-
-def _list_test_names(baseline_run: baselines.BaselineRun) -> Collection[str]:
-    return baseline_run.results.outcomes if baseline_run.results else ()
 
 
 def _describe_uncovered_files(

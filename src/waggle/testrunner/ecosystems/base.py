@@ -237,8 +237,13 @@ class Ecosystem:
     def find_fallback_test_command(self, project: Project) -> TestCommand | None:
         """Return the test command for a directory without any ecosystem's marker."""
 
+    setup_command: tuple[str, tuple[str, ...]] = ("", ())
+    """The command that installs dependencies, and the files of which a project needs one for it."""
+
     def find_setup_command(self, project: Project) -> str | None:
         """Return the command that installs the project's dependencies."""
+        command, files = self.setup_command
+        return command if project.find_existing(*files) else None
 
     def suggest_setup(self, run: FinishedRun) -> str:
         """Return a hint to install the dependencies in every directory where the tests run."""

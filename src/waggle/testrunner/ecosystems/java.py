@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 from xml.etree import ElementTree as ET
 
@@ -82,58 +82,51 @@ def _merge_pom(base: bytes | None, candidate: bytes) -> bytes | None:
         return base  # entity expansion attacks, or libraries outside the working tree
     old, new = ET.fromstring(base), ET.fromstring(candidate)  # noqa: S314 - no entities
     namespace = old.tag.rpartition("}")[0] + "}" if "}" in old.tag else ""
-    merged = ET.Element(old.tag, old.attrib)
-    tags = dict.fromkeys(child.tag for child in (*old, *new) if isinstance(child.tag, str))
-    for tag in tags:
-        before, after = old.find(tag), new.find(tag)
+
+    def select(tag: str, before: ET.Element | None, after: ET.Element | None) -> ET.Element | None:
         name = tag.removeprefix(namespace)
-        if name in _CANDIDATE_POM_ELEMENTS:
-            selected = after
-        elif name in {"properties", "parent"}:
-            selected = _merge_versions(before, after)
-        else:
-            selected = before
-        if selected is not None:
-            merged.append(selected)
+        if name in {"properties", "parent"} and before is not None and after is not None:
+            return _merge_children(before, after, _select_version)
+        return after if name in _CANDIDATE_POM_ELEMENTS else before
+
+    merged = _merge_children(old, new, select)
     if namespace:
         ET.register_namespace("", namespace[1:-1])
     return encode_merged(
         _xml_to_comparable_dict(merged),
         (_xml_to_comparable_dict(old), base),
         (_xml_to_comparable_dict(new), candidate),
-        lambda _: _encode_xml(merged),
+        lambda _: ET.tostring(merged, encoding="utf-8"),
     )
 
 
-def _merge_versions(before: ET.Element | None, after: ET.Element | None) -> ET.Element | None:
-    """Merge a `properties` or `parent` element, taking only versions from the candidate."""
-    if before is None or after is None:
-        return before
-    merged = ET.Element(before.tag)
-    tags = dict.fromkeys(child.tag for child in (*before, *after) if isinstance(child.tag, str))
-    for tag in tags:
-        selected = (
-            after.find(tag) if _VERSION_PROPERTY.match(tag.rpartition("}")[2]) else before.find(tag)
-        )
-        if selected is not None:
-            merged.append(selected)
+def _merge_children(
+    old: ET.Element,
+    new: ET.Element,
+    select: Callable[[str, ET.Element | None, ET.Element | None], ET.Element | None],
+) -> ET.Element:
+    """Return `old` with the child that `select` returns for each tag in `old` or `new`."""
+    merged = ET.Element(old.tag, old.attrib)
+    tags = dict.fromkeys(child.tag for child in (*old, *new) if isinstance(child.tag, str))
+    selected = (select(tag, old.find(tag), new.find(tag)) for tag in tags)
+    merged.extend([child for child in selected if child is not None])
     return merged
+
+
+def _select_version(
+    tag: str, before: ET.Element | None, after: ET.Element | None
+) -> ET.Element | None:
+    """Choose a child of `properties` or `parent`, taking only versions from the candidate."""
+    return after if _VERSION_PROPERTY.match(tag.rpartition("}")[2]) else before
 
 
 def _xml_to_comparable_dict(element: ET.Element) -> dict[str, Any]:
     """Return `element` as a dict, so that the order of its children does not matter."""
     return {
-        str(child.tag): _canonicalize_xml(child) for child in element if isinstance(child.tag, str)
+        str(child.tag): ET.canonicalize(ET.tostring(child), strip_text=True)
+        for child in element
+        if isinstance(child.tag, str)
     }
-
-
-def _canonicalize_xml(element: ET.Element) -> str:
-    return ET.canonicalize(ET.tostring(element), strip_text=True)
-
-
-def _encode_xml(element: ET.Element) -> bytes:
-    text: bytes = ET.tostring(element, encoding="utf-8")
-    return text
 
 
 def _build_maven_selection(reporter_env: ReporterEnv) -> str:
@@ -202,11 +195,8 @@ class _Java(Ecosystem):
         """Run Maven's wrapper script through the shim, which PATH cannot do."""
         return _MAVEN_WRAPPER.sub(r'\1${EXAM_MAVEN:+sh "$EXAM_MAVEN"} \2', command)
 
-    def find_setup_command(self, project: Project) -> str | None:
-        # Maven downloads the test dependencies only in the test phase.
-        return (
-            "mvn -B test -Dmaven.test.failure.ignore" if project.find_existing("pom.xml") else None
-        )
+    # Maven downloads the test dependencies only in the test phase.
+    setup_command = ("mvn -B test -Dmaven.test.failure.ignore", ("pom.xml",))
 
     output_patterns = OutputPatterns(
         asserted=r"\bFailures: [1-9]|AssertionFailedError|ComparisonFailure",

@@ -8,6 +8,7 @@ parsed is taken from the base.
 
 from __future__ import annotations
 
+import ast
 import configparser
 import re
 from collections.abc import Callable, Mapping
@@ -17,6 +18,7 @@ from xml.etree import ElementTree as ET
 import msgspec
 
 from waggle.utils.parsing import (
+    parse_python_source,
     parse_toml,
 )
 
@@ -60,6 +62,17 @@ def _encode_toml(table: Table) -> bytes:
     import tomlkit
 
     return tomlkit.dumps(table).encode()
+
+
+def make_directive_merger(directive: str, comment: str = "") -> ManifestMerger:
+    """Return a merger that takes the candidate's file unless a line with `directive` differs."""
+
+    def merge_lines(base: bytes | None, candidate: bytes) -> bytes | None:
+        texts = (re.sub(comment, "", text.decode()) for text in (base or b"", candidate))
+        old, new = (re.findall(directive, text, re.MULTILINE) for text in texts)
+        return candidate if old == new else base
+
+    return merge_lines
 
 
 def _merge_tables(old: Table, new: Table, allowed: re.Pattern[str], prefix: str) -> dict[str, Any]:
@@ -114,6 +127,14 @@ def _get_dependency_source(requirement: object) -> object:
         if isinstance(requirement, str) and _NON_REGISTRY_SOURCE.search(requirement)
         else {}
     )
+
+
+def parse_python_or_empty(text: str) -> ast.Module:
+    """Return the syntax tree of `text`; it is empty for broken code or another Python version."""
+    try:
+        return parse_python_source(text)
+    except PARSE_ERRORS:
+        return ast.Module([], [])
 
 
 def require_table(value: object) -> dict[str, Any]:

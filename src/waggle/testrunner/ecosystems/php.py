@@ -36,8 +36,7 @@ class _Php(Ecosystem):
             else None
         )
 
-    def find_setup_command(self, project: Project) -> str | None:
-        return "composer install" if project.find_existing("composer.json") else None
+    setup_command = ("composer install", ("composer.json",))
 
     output_patterns = OutputPatterns(
         needs_code=r"Class \S+ not found|undefined function|PHP Parse error"

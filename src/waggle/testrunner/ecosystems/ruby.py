@@ -44,8 +44,7 @@ class _Ruby(Ecosystem):
         combinable = project.is_program_installed(command.partition(" ")[0])
         return TestCommand(command=command, reason=reason, combinable=combinable)
 
-    def find_setup_command(self, project: Project) -> str | None:
-        return "bundle install" if project.find_existing("Gemfile") else None
+    setup_command = ("bundle install", ("Gemfile",))
 
     def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
         for _, project in run.projects_by_working_dir:

@@ -70,8 +70,7 @@ class _Deno(Ecosystem):
             combinable=combinable,
         )
 
-    def find_setup_command(self, project: Project) -> str | None:
-        return "deno install" if project.find_existing(*self.markers) else None
+    setup_command = ("deno install", markers)
 
     output_patterns = OutputPatterns(
         none_ran=r"^error: No test modules found",

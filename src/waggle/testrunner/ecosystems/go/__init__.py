@@ -20,17 +20,11 @@ from waggle.testrunner.ecosystems.base import (
 from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
 from waggle.testrunner.ecosystems.go import canaries
 from waggle.testrunner.ecosystems.go.inputs import GO as INPUTS
+from waggle.testrunner.ecosystems.manifests import make_directive_merger
 from waggle.testrunner.ecosystems.project_files import Project
 
-
-def _merge_go_mod(base: bytes | None, candidate: bytes) -> bytes | None:
-    """Return the candidate's go.mod, unless it changes replace, exclude or tool directives."""
-
-    def list_directives(text: bytes) -> list[str]:
-        code = re.sub(r"//.*", "", text.decode())
-        return re.findall(r"(?m)^\s*(?:exclude|tool)\b.*|^.*=>.*", code)
-
-    return candidate if list_directives(base or b"") == list_directives(candidate) else base
+_merge_go_mod = make_directive_merger(r"^\s*(?:exclude|tool)\b.*|^.*=>.*", comment="//.*")
+"""Takes the candidate's go.mod, unless it changes replace, exclude or tool directives."""
 
 
 class _Go(Ecosystem):
@@ -69,8 +63,7 @@ class _Go(Ecosystem):
             return None
         return TestCommand(command="go test ./...", reason="go.mod", combinable=combinable)
 
-    def find_setup_command(self, project: Project) -> str | None:
-        return "go mod download" if project.find_existing(*self.markers) else None
+    setup_command = ("go mod download", markers)
 
     output_patterns = OutputPatterns(
         passed=r"^ok  ?\t\S+\t(?!.*\[no tests)|^[ \t]*--- PASS:",

@@ -17,6 +17,7 @@ from waggle.testrunner.ecosystems.calls import (
     add_variants,
 )
 from waggle.testrunner.ecosystems.literals import CaseTable, Tokens
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.files import write_file
 
 _LITERAL_NAMES = frozenset(
@@ -118,12 +119,9 @@ def _write_probe(
 
 
 def _read_package_name(directory: str) -> str:
-    for name in sorted(os.listdir(directory)):
-        if name.endswith(".go") and not name.endswith("_test.go"):
-            with open(os.path.join(directory, name), encoding="utf-8", errors="replace") as file:
-                if match := _PACKAGE.search(file.read()):
-                    return match[1]
-    return "main"
+    names = (name for name in sorted(os.listdir(directory)) if re.search(r"(?<!_test)\.go$", name))
+    matches = map(_PACKAGE.search, map(Project(directory, {}).read_text, names))
+    return next((match[1] for match in matches if match), "main")
 
 
 def _find_case_tables(tokens: Tokens) -> Iterator[CaseTable]:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.packages.formats import find_format
+from waggle.utils.files import iter_parent_dirs
 
 _INSTALLER_SETTINGS = re.compile(
     r"(?:^|/)(?:\.npmrc|\.yarnrc(?:\.yml)?|pnpm-workspace\.yaml|\.pnpmfile\.cjs|bunfig\.toml"
@@ -180,10 +181,8 @@ def find_locked_installs(
     path: str, exists: Callable[[str], bool]
 ) -> Iterator[tuple[str, LockedInstall]]:
     """Yield the installs that account for a dependency file, with their directory; best first."""
-    directory, name = posixpath.split(path)
-    directories = [directory]
-    while directories[-1]:
-        directories.append(posixpath.dirname(directories[-1]))
+    name = posixpath.basename(path)
+    directories = [*iter_parent_dirs(path), ""]
     if name == "pom.xml":  # a module needs its siblings, so start at the root
         directories.reverse()
     for directory in directories:

@@ -21,6 +21,7 @@ from waggle.testrunner.ecosystems.project_files import (
     get_nested,
     list_parent_dirs,
 )
+from waggle.utils.files import list_dir_if_present
 from waggle.utils.process import run_process
 
 PROBE_TIMEOUT_S = 20.0
@@ -203,11 +204,10 @@ def list_interpreters(project: Project) -> list[str]:
     """Return the interpreters to try, the project's own virtual environments first."""
     directories = _list_usual_venvs(project)
     for tool_dir in (".tox", ".nox"):
-        if os.path.isdir(project.resolve_path(tool_dir)):
-            directories += [
-                os.path.join(tool_dir, name)
-                for name in sorted(os.listdir(project.resolve_path(tool_dir)))
-            ]
+        directories += [
+            os.path.join(tool_dir, name)
+            for name in sorted(list_dir_if_present(project.resolve_path(tool_dir)))
+        ]
     directories += _find_managed_venvs(project)
     project_pythons = [os.path.join(directory, "bin", "python") for directory in directories]
     project_pythons = [

@@ -21,7 +21,7 @@ from waggle.testrunner.ecosystems.calls import (
     add_variants,
     write_calls_file,
 )
-from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
+from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, parse_python_or_empty
 from waggle.testrunner.ecosystems.python import call_probe
 from waggle.utils.parsing import parse_python_expression, parse_python_source
 
@@ -100,13 +100,10 @@ def find_calls_in_tests(
 
     `is_wanted` selects functions by module and name. Calls into the `changed` modules come first.
     """
-    unique_calls: dict[TestCall, None] = {}
-    for text in tests:
-        try:
-            tree = parse_python_source(text)
-        except PARSE_ERRORS:  # written for another Python version, or broken
-            continue
-        unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, is_wanted)))
+    trees = map(parse_python_or_empty, tests)
+    unique_calls = dict.fromkeys(
+        call for tree in trees for call in _find_calls_in_module(tree, is_wanted)
+    )
     return add_variants(
         sorted(unique_calls, key=lambda call: call.location not in changed), _vary_call
     )

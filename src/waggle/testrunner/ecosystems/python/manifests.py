@@ -7,7 +7,12 @@ import configparser
 import io
 import re
 
-from waggle.testrunner.ecosystems.manifests import Table, encode_merged, make_toml_merger
+from waggle.testrunner.ecosystems.manifests import (
+    Table,
+    encode_merged,
+    make_directive_merger,
+    make_toml_merger,
+)
 from waggle.utils.parsing import parse_python_source
 
 merge_pyproject = make_toml_merger(
@@ -79,10 +84,5 @@ def _is_literal_argument(argument: ast.keyword) -> bool:
     return all(isinstance(node, kinds) for node in ast.walk(argument.value))
 
 
-def merge_requirements(base: bytes | None, candidate: bytes) -> bytes | None:
-    """Return the candidate's file, unless it changes installer options, paths or URLs."""
-
-    def list_directives(text: bytes) -> list[str]:
-        return re.findall(r"(?m)^\s*[-./~].*|^.*(?:://|@).*", text.decode())
-
-    return candidate if list_directives(base or b"") == list_directives(candidate) else base
+merge_requirements = make_directive_merger(r"^\s*[-./~].*|^.*(?:://|@).*")
+"""Takes the candidate's file, unless it changes installer options, paths or URLs."""

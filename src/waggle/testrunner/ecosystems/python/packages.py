@@ -8,9 +8,11 @@ import re
 import shlex
 from collections.abc import Iterator
 
-from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
+from waggle.testrunner.ecosystems.manifests import (
+    normalize_package_name,
+    parse_python_or_empty,
+)
 from waggle.testrunner.ecosystems.project_files import Project, get_nested
-from waggle.utils.parsing import parse_python_source
 
 _REQUIREMENT = re.compile(r"\s*([A-Za-z0-9][A-Za-z0-9._-]*)")
 _DEPENDENCY_KEYS = frozenset(
@@ -95,11 +97,7 @@ def _iterate_toml_requirements(data: object, *, in_dependencies: bool) -> Iterat
 
 def _iterate_setup_py_requirements(text: str) -> Iterator[str]:
     """Yield the requirements that a `setup.py` names, without running it."""
-    try:
-        tree = parse_python_source(text)
-    except PARSE_ERRORS:  # Python 2, or broken
-        return
-    for node in ast.walk(tree):
+    for node in ast.walk(parse_python_or_empty(text)):
         name = (isinstance(node, ast.keyword) and node.arg) or ""
         if isinstance(node, ast.Assign):
             name = ast.unparse(node.targets[0])

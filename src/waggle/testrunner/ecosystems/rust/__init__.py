@@ -70,8 +70,7 @@ class _Rust(Ecosystem):
             re.search(self.test_declaration_pattern, project.read_text(name)) for name in sources
         )
 
-    def find_setup_command(self, project: Project) -> str | None:
-        return "cargo fetch" if project.find_existing("Cargo.toml") else None
+    setup_command = ("cargo fetch", markers)
 
     output_patterns = OutputPatterns(
         none_ran=r"^running 0 tests",

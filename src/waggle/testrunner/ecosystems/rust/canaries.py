@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 from waggle.utils.parsing import (
     parse_toml,
@@ -103,10 +104,7 @@ def _read_cargo_configs(reporter_env: ReporterEnv, environ: Mapping[str, str]) -
         if re.search(r"(?:^|/)\.cargo/config(?:\.toml)?$", path):
             yield reporter_env.read_text(path) or ""
     home = environ.get("CARGO_HOME") or os.path.join(environ.get("HOME", ""), ".cargo")
-    for name in ("config", "config.toml"):
-        if os.path.isfile(os.path.join(home, name)):
-            with open(os.path.join(home, name), encoding="utf-8", errors="replace") as file:
-                yield file.read()
+    yield from map(Project(home, environ).read_text, ("config", "config.toml"))
 
 
 def _is_cargo_runner_configured(settings: str, host_triple: str) -> bool:

@@ -16,7 +16,8 @@ from waggle.testrunner.ecosystems.calls import (
     TestCall,
     add_variants,
 )
-from waggle.utils.files import write_file
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.utils.files import iter_parent_dirs, write_file
 
 _LITERAL_NAMES = frozenset(
     {"true", "false", "None", "Some", "vec", "String", "from", ".", "::", "to_string",
@@ -82,9 +83,8 @@ def _write_probe(
             file.write(
                 f'\n#[cfg(test)]\n#[allow(warnings)]\n#[path = "{marker}.rs"]\nmod {marker};\n'
             )
-    crate = dirname(location)
-    while crate and not os.path.exists(os.path.join(checkout_dir, crate, "Cargo.toml")):
-        crate = dirname(crate)
+    manifests = (join(parent, "Cargo.toml") for parent in iter_parent_dirs(location))
+    crate = dirname(Project(checkout_dir, {}).find_existing(*manifests) or "")
     is_library = os.path.exists(os.path.join(checkout_dir, crate, "src", "lib.rs"))
     target = "--lib" if is_library and basename(location) != "main.rs" else "--bins"
     directory = shlex.quote(join(".", crate))
