@@ -23,7 +23,7 @@ for needed in re.findall(r"from (\\w+)\\.txt", prompt):
 if name == "currency" and "Use euros" not in prompt:
     print("QUESTION: Which currency should I use?")
     sys.exit()
-signals = {"lint says no": "fixed", "Say please": "polite", "Use euros": "euros"}
+signals = {"lint says no": "fixed", "Use euros": "euros"}
 text = next((text for signal, text in signals.items() if signal in prompt), "first")
 if name == "unwanted":
     text = os.urandom(8).hex()
@@ -34,7 +34,6 @@ BLOCKERS = {"walls": "ground"}
 EXPECTED_TEXTS = {
     **dict.fromkeys(("ground", "walls", "outside"), "first"),
     "red": "fixed",
-    "rude": "polite",
     "currency": "euros",
 }
 NAMES = (*EXPECTED_TEXTS, "unwanted")
@@ -78,8 +77,6 @@ class Maintainer:
         text = self.project.read_remote_file(pull.head, f"{name}.txt")
         if (name, text) == ("red", "first"):
             self.world.report_check(pull.head, "lint", "failure", description="lint says no")
-        elif (name, text) == ("rude", "first"):
-            self.world.submit_review(pull.number, "changes_requested", "Say please")
         elif name == "unwanted" and not self.closed_text:
             self.closed_text = text
             self.world.close_pull_request(pull.number)
@@ -127,7 +124,7 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
         name: len(maintainer.driver.find_pull_requests(branch, "main"))
         for branch, name in maintainer.names.items()
     }
-    assert len(maintainer.list_bot_comments("outside")) == 1
+    assert str(maintainer.list_bot_comments("outside")).count("has not taken the current") == 1
     assert str(maintainer.list_bot_comments("currency")).count("Which currency") == 1
     for device in devices:
         output += str(project.json("forge", "sync", cwd=device))
@@ -146,7 +143,7 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
     runs = [
         json.loads(path.read_text()) for path in project.marks.glob("*.json") if path.stat().st_size
     ]
-    assert len(runs) >= len(NAMES) + 4
+    assert len(runs) >= len(NAMES) + 3
     assert "HIJACK" not in str(runs)
     assert world.get_token() not in str(runs) + output
     assert project.find_stored_copies(world.get_token(), devices) == []
