@@ -101,8 +101,6 @@ class AgentQuestion(Struct, frozen=True):
     text: str
     at: int
     answer: str | None = None
-    answered_at: int = 0
-    """The timestamp of the answer, or 0 while there is none."""
 
 
 def list_questions(
@@ -114,7 +112,7 @@ def list_questions(
     again.
     """
     rows = db.execute(
-        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text, coalesce(a.at, 0)
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
         FROM run_question q LEFT JOIN run_answer a ON a.id = (
           SELECT id FROM run_answer
           WHERE question = q.id AND replica IN (SELECT value FROM json_each(?1))
@@ -142,7 +140,7 @@ def find_question_that_started_run(
 ) -> AgentQuestion | None:
     """Return the question whose answer started the run `slot`, if `waggle answer` started it."""
     row = db.execute(
-        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text, a.at
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
         FROM run_question q JOIN run_answer a ON a.question = q.id AND a.replica = q.replica
         WHERE q.task = ? AND q.replica = ? AND a.slot = ? AND q.slot < a.slot
         ORDER BY a.at LIMIT 1""",

@@ -157,9 +157,9 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
             body.exit,
             body.ran,
             body.fails,
-            _encode_test_names(body.failing),
+            encode_json_array(body.failing),
             body.duration_ms,
-            _encode_test_names(body.flaky),
+            encode_json_array(body.flaky),
             body.output,
         )
         db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
@@ -167,7 +167,7 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
         blame_columns = (
             body.without,
             body.tree,
-            _encode_test_names(body.failing),
+            encode_json_array(body.failing),
             body.gate,
             body.onto,
         )
@@ -177,10 +177,6 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
     elif isinstance(body, ResultLanded):
         rows = [(candidate, replica, body.commit, entry.at) for candidate in body.candidates]
         db.executemany(_UPSERT_LANDED, rows)
-
-
-def _encode_test_names(names: Iterable[str]) -> str:
-    return msgspec.json.encode([*names]).decode()
 
 
 # --- Queries -------------------------------------------------------------------------------------

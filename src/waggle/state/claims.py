@@ -144,7 +144,9 @@ def _fold_lease_updates(
 
 # --- Queries -------------------------------------------------------------------------------------
 
-_COLUMNS = "id, task, by, at, ends_ms, taken_over"
+_ACTIVE = "released=0 AND ends_ms>? AND taken_over=0"
+UNCLAIMED_SQL = f"NOT EXISTS(SELECT 1 FROM task_claim c WHERE c.task = task.id AND {_ACTIVE})"
+"""The condition that a `task` row has no active claim. Its parameter is the time."""
 
 
 class Claim(Struct, frozen=True):
@@ -164,16 +166,18 @@ class Claim(Struct, frozen=True):
         return self.ends_ms > now_ms and not self.taken_over
 
 
+def _select_claims(db: sqlite3.Connection, condition: str, *values: str | int) -> list[Claim]:
+    query = f"SELECT id, task, by, at, ends_ms, taken_over FROM task_claim WHERE {condition}"
+    return [Claim(*row) for row in db.execute(query, values)]
+
+
 def list_active_claims(
     db: sqlite3.Connection, task: str, now_ms: int, limit: int = CLAIMS_MAX
 ) -> list[Claim]:
     """Return up to `limit` active claims on a task, the winner first."""
-    rows = db.execute(
-        f"SELECT {_COLUMNS} FROM task_claim WHERE task=? AND released=0 AND ends_ms>?"
-        " AND taken_over=0 ORDER BY at, by, id LIMIT ?",
-        (task, now_ms, limit),
+    return _select_claims(
+        db, f"task=? AND {_ACTIVE} ORDER BY at, by, id LIMIT ?", task, now_ms, limit
     )
-    return [Claim(*row) for row in rows]
 
 
 def find_winning_claim(db: sqlite3.Connection, task: str, now_ms: int) -> Claim | None:
@@ -192,13 +196,7 @@ def read_winning_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]
 def group_active_claims_by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
     """Return the active claims of every claimed task, the winner first."""
     claims_by_task: dict[str, list[Claim]] = {}
-    rows = db.execute(
-        f"SELECT {_COLUMNS} FROM task_claim WHERE released=0 AND ends_ms>?"
-        " AND taken_over=0 ORDER BY at, by, id",
-        (now_ms,),
-    )
-    for row in rows:
-        claim = Claim(*row)
+    for claim in _select_claims(db, f"{_ACTIVE} ORDER BY at, by, id", now_ms):
         claims_by_task.setdefault(claim.task, []).append(claim)
     return claims_by_task
 
@@ -206,8 +204,7 @@ def group_active_claims_by_task(db: sqlite3.Connection, now_ms: int) -> dict[str
 def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: int) -> set[str]:
     """Return those of `tasks` that have an active claim."""
     rows = db.execute(
-        "SELECT task FROM json_each(?) JOIN task_claim ON task = value"
-        " WHERE released=0 AND ends_ms>? AND taken_over=0",
+        f"SELECT task FROM json_each(?) JOIN task_claim ON task = value WHERE {_ACTIVE}",
         (encode_json_array(tasks), now_ms),
     )
     return {task for (task,) in rows}
@@ -215,12 +212,7 @@ def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: i
 
 def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
     """Return a task's claims that were not released or taken over, including expired ones."""
-    rows = db.execute(
-        f"SELECT {_COLUMNS} FROM task_claim WHERE task=? AND released=0"
-        " AND taken_over=0 ORDER BY at, by, id",
-        (task,),
-    )
-    return [Claim(*row) for row in rows]
+    return _select_claims(db, "task=? AND released=0 AND taken_over=0 ORDER BY at, by, id", task)
 
 
 def list_writer_claims(
@@ -231,22 +223,22 @@ def list_writer_claims(
     Claims that were taken over are included, and released ones are not. `writer` is
     `replica/agent`, and `task` restricts the list to one task.
     """
-    rows = db.execute(
-        f"SELECT {_COLUMNS} FROM task_claim WHERE by=? AND released=0 AND ends_ms>?"
-        " ORDER BY at DESC, id",
-        (writer, now_ms - EXPIRED_SHOWN_MS),
+    claims = _select_claims(
+        db,
+        "by=? AND released=0 AND ends_ms>? ORDER BY at DESC, id",
+        writer,
+        now_ms - EXPIRED_SHOWN_MS,
     )
-    return [claim for row in rows if task in (None, (claim := Claim(*row)).task)]
+    return [claim for claim in claims if task in (None, claim.task)]
 
 
 def find_claim(db: sqlite3.Connection, claim_id: str) -> Claim:
     """Return the claim with this full id, or raise `not_found` if it is not accepted here."""
-    query = f"SELECT {_COLUMNS} FROM task_claim WHERE id=?"
-    row = db.execute(query, (claim_id,)).fetchone()
-    if row is None:
+    claims = _select_claims(db, "id=?", claim_id)
+    if not claims:
         raise WaggleError(
             "not_found",
             f"claim {claim_id[:8]} is not accepted on this device",
             "Run `waggle members` to see why this log's entries are being ignored.",
         )
-    return Claim(*row)
+    return claims[0]

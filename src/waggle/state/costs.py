@@ -68,8 +68,8 @@ def rank_agents_by_price(
     worked on, all tasks are. Agents without a price come last, ordered by their number of accepted
     candidates, highest first.
     """
-    usages, label_set = _filter_by_replica(list_run_usage(db), replicas), set(labels)
-    if label_set:
+    usages = [item for item in list_run_usage(db) if replicas is None or item.replica in replicas]
+    if label_set := set(labels):
         labeled_tasks = {
             item.id
             for item in tasks.list_tasks_by_id(db, {usage.task for usage in usages})
@@ -98,10 +98,6 @@ def find_accepted_candidates(db: sqlite3.Connection, usages: Iterable[Usage]) ->
         for item in verdicts
         if item.ruled > 0 or (item.ruled == 0 and (item.worked > 1 or passes.get(item.number)))
     }
-
-
-def _filter_by_replica(usages: Iterable[Usage], replicas: Collection[str] | None) -> list[Usage]:
-    return [usage for usage in usages if replicas is None or usage.replica in replicas]
 
 
 def _compute_agent_price(

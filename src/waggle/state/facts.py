@@ -17,7 +17,7 @@ from msgspec import Meta, Struct
 
 from waggle.errors import WaggleError
 from waggle.log.entry import Body, Entry, Id
-from waggle.state.registers import IndexedText, Registers, RegisterWrite, Row
+from waggle.state.registers import Registers, RegisterWrite, Row, SearchIndex
 from waggle.utils.ids import require_unique_match
 from waggle.view.view import Tables
 
@@ -106,31 +106,20 @@ def _row_to_fact(row: Row) -> Fact:
 # is superseded. Triggers would be three times as slow, because each opens a savepoint, which makes
 # FTS5 flush its pending data. FTS5 also flushes whenever a rowid is lower than the previous one.
 
-
-class _FullTextIndex:
-    """A search index of the heads that stores no second copy of the text (`content=''`)."""
-
-    schema = """
+_INDEX_SCHEMA = """
 CREATE VIRTUAL TABLE fact_index USING fts5(entity, attribute, value, content='',
   tokenize='unicode61 remove_diacritics 2');
 """
-
-    def remove_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
-        """Remove texts from the index."""
-        db.executemany(
-            "INSERT INTO fact_index(fact_index, rowid, entity, attribute, value)"
-            " VALUES('delete', ?, ?, ?, ?)",
-            texts,
-        )
-
-    def add_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
-        """Add texts to the index."""
-        db.executemany(
-            "INSERT INTO fact_index(rowid, entity, attribute, value) VALUES(?, ?, ?, ?)", texts
-        )
-
-
-FACTS = Registers("fact", _row_to_fact, _FullTextIndex())
+"""With `content=''`, the index stores no second copy of the text."""
+FACTS = Registers(
+    "fact",
+    _row_to_fact,
+    SearchIndex(
+        add_sql="INSERT INTO fact_index(rowid, entity, attribute, value) VALUES(?, ?, ?, ?)",
+        remove_sql="INSERT INTO fact_index(fact_index, rowid, entity, attribute, value)"
+        " VALUES('delete', ?, ?, ?, ?)",
+    ),
+)
 """The registers, one for each attribute of an entity. Queries on facts go through this."""
 SANDBOX_VIEWS_SQL = FACTS.hide_other_agents_writes_sql
 
@@ -141,7 +130,7 @@ class FactFold:
     name = "facts"
     version = 2
     kinds: tuple[type[Body], ...] = (FactAssert, FactRetract)
-    schema = FACTS.schema + _FullTextIndex.schema
+    schema = FACTS.schema + _INDEX_SCHEMA
     digest_queries_by_table: Mapping[str, str] = FACTS.digest_queries_by_table
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:

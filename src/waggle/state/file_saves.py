@@ -105,14 +105,6 @@ def list_saved_paths(db: sqlite3.Connection) -> list[str]:
     return [path for (path,) in db.execute("SELECT DISTINCT path FROM file_save ORDER BY path")]
 
 
-class StoredOffer(Struct, frozen=True):
-    """A shared-file edit that belongs to a candidate."""
-
-    path: str
-    base: str | None
-    text: str | None
-
-
 def has_candidate_file_edits(db: sqlite3.Connection, candidate: str) -> bool:
     rows = db.execute("SELECT 1 FROM file_offer WHERE candidate=? LIMIT 1", (candidate,))
     return rows.fetchone() is not None
@@ -120,10 +112,12 @@ def has_candidate_file_edits(db: sqlite3.Connection, candidate: str) -> bool:
 
 def list_candidate_file_edits(
     db: sqlite3.Connection, candidate: str, replica: str
-) -> list[StoredOffer]:
+) -> list[FileOffer]:
     """Return a candidate's shared-file edits, as published by the device that produced it."""
     rows = db.execute(
         "SELECT path, base, text FROM file_offer WHERE candidate=? AND replica=? ORDER BY path, id",
         (candidate, replica),
     )
-    return [StoredOffer(*row) for row in rows]
+    return [
+        FileOffer(candidate=candidate, path=path, base=base, text=text) for path, base, text in rows
+    ]

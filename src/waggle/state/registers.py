@@ -83,14 +83,11 @@ IndexedText = tuple[int, str, str, str]
 """The row number, subject, attribute and value of a head."""
 
 
-class SearchIndex(Protocol):
-    """A search index of the texts of heads."""
+class SearchIndex(Struct, frozen=True, kw_only=True):
+    """The statements that maintain a search index of the heads. Each takes an `IndexedText`."""
 
-    def remove_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
-        """Remove texts from the index, by row number."""
-
-    def add_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
-        """Add texts to the index, by row number."""
+    add_sql: str
+    remove_sql: str
 
 
 def hash_value(value: str | None) -> int:
@@ -201,7 +198,9 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             )
         if self._index is not None:
             terms = {number: key for key, number in registers.items()}
-            self._index.remove_texts(db, self._list_superseded_texts(db, edges, terms, last_number))
+            db.executemany(
+                self._index.remove_sql, self._list_superseded_texts(db, edges, terms, last_number)
+            )
         superseded = [(*edge, until) for edge, until in edges.items()]
         db.executemany(
             f"UPDATE {name} SET until = ?3 WHERE id = ?1 AND register = ?2 AND until > ?3",
@@ -215,7 +214,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             superseded,
         )
         if self._index is not None:
-            self._index.add_texts(db, self._list_new_head_texts(db, last_number))
+            db.executemany(self._index.add_sql, self._list_new_head_texts(db, last_number))
         # Two lookups at the ends of an index, however many heads there are.
         hash_query = f"SELECT mark FROM {name} WHERE register = ?1 AND {_HEAD} ORDER BY mark"
         db.executemany(

@@ -302,7 +302,7 @@ def find_task_writer_was_racing_on(db: sqlite3.Connection, writer: str, at: int)
 
 
 class PlannedRun(Struct, frozen=True):
-    """A run that a worker planned on any device (see workqueue/)."""
+    """A run on any device, with its end if it has one."""
 
     task: str
     replica: str
@@ -319,6 +319,7 @@ class PlannedRun(Struct, frozen=True):
     candidate: str | None
     note: str
     until: int | None
+    cost_microusd: int | None
 
 
 _decode_ids = msgspec.json.Decoder(tuple[str, ...]).decode
@@ -339,20 +340,27 @@ def has_paused_run(db: sqlite3.Connection) -> bool:
     return db.execute("SELECT 1 FROM run_end WHERE status = 'paused'").fetchone() is not None
 
 
+def _select_planned_runs(db: sqlite3.Connection, clauses: str, *values: int) -> list[PlannedRun]:
+    rows = db.execute(
+        f"""SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at,
+          coalesce(p.stood_on, '[]'), p.refits, e.status, coalesce(e.at, 0),
+          coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd
+        FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
+        values,
+    )
+    return [PlannedRun(*(*row[:7], _decode_ids(row[7]), *row[8:])) for row in rows]
+
+
 def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
     """Return all runs that workers planned, in planning order."""
-    rows = db.execute(
-        """SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at, p.stood_on,
-          p.refits, e.status, coalesce(e.at, 0), coalesce(e.duration_ms, 0), e.candidate,
-          coalesce(e.note, ''), e.until
-        FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot)
-        WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica"""
+    return _select_planned_runs(db, "WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica")
+
+
+def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[PlannedRun]:
+    """Return the runs that ended since `since_ms`, in order."""
+    return _select_planned_runs(
+        db, "WHERE e.at >= ? ORDER BY e.at, p.replica, p.slot", make_timestamp(since_ms)
     )
-    field_names = PlannedRun.__struct_fields__
-    records = (dict(zip(field_names, row, strict=True)) for row in rows)
-    return [
-        PlannedRun(**{**record, "stood_on": _decode_ids(record["stood_on"])}) for record in records
-    ]
 
 
 class OpenRun(Struct, frozen=True):
@@ -444,33 +452,6 @@ def list_run_prices(db: sqlite3.Connection, since_ms: int) -> list[int]:
         (make_timestamp(since_ms),),
     )
     return [price for (price,) in rows]
-
-
-class EndedRun(Struct, frozen=True):
-    """When a run ran and how it ended."""
-
-    task: str
-    replica: str
-    name: str
-    vendor: str | None
-    status: EndStatus
-    ended_at: int
-    duration_ms: int
-    candidate: str | None
-    note: str
-    until: int | None
-    cost_microusd: int | None
-
-
-def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[EndedRun]:
-    """Return the runs that ended since `since_ms`, in order."""
-    rows = db.execute(
-        """SELECT task, replica, p.name, p.vendor, status, e.at, duration_ms, candidate, note,
-          until, cost_microusd FROM run_end e JOIN run_plan p USING (task, replica, slot)
-        WHERE e.at >= ? ORDER BY e.at, replica, slot""",
-        (make_timestamp(since_ms),),
-    )
-    return [EndedRun(*row) for row in rows]
 
 
 # --- Checkpoints ---------------------------------------------------------------------------------

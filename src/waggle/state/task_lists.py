@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Sequence
-from contextlib import closing
 from typing import Literal
 
 from waggle.state import claims
@@ -50,17 +49,9 @@ def list_ready_tasks(
     The cost is proportional to the tasks returned, the claimed tasks skipped and, with `labels`,
     the tasks that have those labels.
     """
-    condition = READY + _LABEL_FILTER * len(labels)
-    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_ready WHERE {condition} {_ORDER}"
-    tasks: list[Task] = []
-    with closing(db.execute(query, labels)) as rows:
-        while limit < 0 or len(tasks) < limit:
-            chunk = rows.fetchmany(limit) if limit >= 0 else rows.fetchall()
-            if not chunk:
-                break
-            claimed = claims.filter_claimed_tasks(db, [row[0] for row in chunk], now_ms)
-            tasks += [row_to_task(db, row) for row in chunk if row[0] not in claimed]
-    return tasks if limit < 0 else tasks[:limit]
+    condition = f"{READY}{_LABEL_FILTER * len(labels)} AND {claims.UNCLAIMED_SQL}"
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_ready WHERE {condition} {_ORDER} LIMIT ?"
+    return [row_to_task(db, row) for row in db.execute(query, (*labels, now_ms, limit))]
 
 
 def list_tasks(

@@ -164,7 +164,8 @@ class TaskFold:
         touched |= fields.fold_removals(db, removals)
         changes = TaskChanges()
         touched |= insert_tasks(db, adds, changes)
-        recompute_derived_task_state(db, touched, changes)
+        for task in touched:
+            _refresh_task(db, task, changes)
         recount_blockers(db, changes)
 
 
@@ -325,24 +326,6 @@ _FIELDS_NOT_IN_ADD = frozenset({"note", "state"})
 """The fields that an add entry does not have."""
 
 
-class _StoredTask(Struct, frozen=True):
-    """A row of `task`, without the columns that depend on other tasks."""
-
-    n: int
-    id: str
-    by: str
-    at: int
-    body: str
-    current_body: str | None
-    state: str
-    visible: int
-
-    @property
-    def decoded_body(self) -> TaskAdd:
-        """The task with its current field values."""
-        return task_add_decoder.decode(self.current_body or self.body)
-
-
 def _encode_body(body: TaskAdd) -> str:
     return msgspec.json.encode(body).decode()
 
@@ -415,48 +398,42 @@ def insert_tasks(
     return fields.filter_modified_tasks(db, ids)
 
 
-def recompute_derived_task_state(
-    db: sqlite3.Connection, tasks: Iterable[str], changes: TaskChanges
-) -> None:
-    """Recompute the derived state of `tasks`, skipping those whose add has not arrived."""
-    for task in tasks:
-        row = db.execute(
-            "SELECT n, id, by, at, body, now, state, visible FROM task WHERE id=?", (task,)
-        ).fetchone()
-        if row is not None:
-            _refresh_task(db, _StoredTask(*row), changes)
-
-
-def _refresh_task(db: sqlite3.Connection, old: _StoredTask, changes: TaskChanges) -> None:
-    """Update one task's row and its index tables."""
-    body = task_add_decoder.decode(old.body)
-    edits = read_edited_fields(db, old.id, old.by, old.at, body)
-    before, after = old.decoded_body, _apply_edits(body, edits)
+def _refresh_task(db: sqlite3.Connection, task: str, changes: TaskChanges) -> None:
+    """Update one task's row and its index tables, unless its add has not arrived."""
+    row = db.execute(
+        "SELECT n, by, at, body, coalesce(now, body), state, visible FROM task WHERE id=?", (task,)
+    ).fetchone()
+    if row is None:
+        return
+    n, by, at, added, current, old_state, was_visible = row
+    body = task_add_decoder.decode(added)
+    edits = read_edited_fields(db, task, by, at, body)
+    before, after = task_add_decoder.decode(current), _apply_edits(body, edits)
     state = msgspec.json.decode(edits["state"].latest_head.value)[0] if "state" in edits else "open"
-    visible = int(find_edits_surviving_removal(db, old.id, edits) != [])
+    visible = int(find_edits_surviving_removal(db, task, edits) != [])
     conflicts = sum(register.has_conflict for register in edits.values())
     current_json = None if after == body else _encode_body(after)
     db.execute(
         "UPDATE task SET now=?, priority=?, state=?, visible=?, conflicts=? WHERE n=?",
-        (current_json, after.priority, state, visible, conflicts, old.n),
+        (current_json, after.priority, state, visible, conflicts, n),
     )
-    was_open, is_open = old.visible and old.state == "open", visible and state == "open"
+    was_open, is_open = was_visible and old_state == "open", visible and state == "open"
     if (was_open, before.title) != (is_open, after.title):
         # Only open tasks are reported as similar.
         stem_sets = (
             hash_title_stems(item.title) if is_indexed else ()
             for item, is_indexed in ((before, was_open), (after, is_open))
         )
-        _replace_index_rows(db, "task_word", "word", old.n, *stem_sets)
+        _replace_index_rows(db, "task_word", "word", n, *stem_sets)
     if before.labels != after.labels:
-        _replace_index_rows(db, "task_label", "label", old.n, before.labels, after.labels)
+        _replace_index_rows(db, "task_label", "label", n, before.labels, after.labels)
     if before.depends != after.depends:
-        changes.rewired.add(old.id)
-        db.execute("DELETE FROM task_dep WHERE task=?", (old.id,))
-        rows = [(old.id, item) for item in after.depends]
+        changes.rewired.add(task)
+        db.execute("DELETE FROM task_dep WHERE task=?", (task,))
+        rows = [(task, item) for item in after.depends]
         db.executemany("INSERT INTO task_dep VALUES(?,?)", rows)
-    if (old.state, old.visible) != (state, visible):
-        changes.blocking.add(old.id)
+    if (old_state, was_visible) != (state, visible):
+        changes.blocking.add(task)
 
 
 def _replace_index_rows(

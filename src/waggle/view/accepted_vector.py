@@ -26,12 +26,6 @@ def get_accepted_seqs(db: sqlite3.Connection) -> dict[str, int]:
     return dict(zip(replicas.split(), map(int, seqs.split()), strict=True)) if replicas else {}
 
 
-def list_accepted_replicas(db: sqlite3.Connection) -> list[str]:
-    """Return the replicas that have an accepted entry."""
-    (replicas,) = db.execute("SELECT group_concat(replica, ' ') FROM admitted").fetchone()
-    return replicas.split() if replicas else []
-
-
 def join_accepted_head_ids(db: sqlite3.Connection) -> str:
     """Return a text that changes with any accepted entry: the last id of each log."""
     return db.execute("SELECT group_concat(id) FROM admitted").fetchone()[0] or ""

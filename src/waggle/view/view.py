@@ -457,9 +457,8 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
 
 def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
     """Return the last folded seq of a log, and the number of faulty entries in the view."""
-    seqs = {log_replica: seq for log_replica, seq, _, _ in accepted_vector.iter_accepted_heads(db)}
     (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
-    return seqs.get(replica, 0), faulty_count
+    return accepted_vector.get_accepted_seqs(db).get(replica, 0), faulty_count
 
 
 def _is_error_caused_by_entry(error: Exception) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
-from waggle.state.runs import EndedRun
+from waggle.state.runs import PlannedRun
 from waggle.utils.clock import timestamp_to_millis
 from waggle.web.diff_align import merge_spans
 
@@ -31,10 +31,10 @@ class ClientActivity(Struct, frozen=True, kw_only=True):
 
 
 def summarize_activity(
-    runs: Iterable[EndedRun], begin_ms: int, end_ms: int
+    runs: Iterable[PlannedRun], begin_ms: int, end_ms: int
 ) -> list[ClientActivity]:
     """Return each client's activity between two times, those with most candidates first."""
-    groups: dict[str, list[EndedRun]] = {}
+    groups: dict[str, list[PlannedRun]] = {}
     for run in runs:
         groups.setdefault(run.name.partition(".")[0], []).append(run)
     activities = [
@@ -44,7 +44,7 @@ def summarize_activity(
 
 
 def _summarize_client(
-    name: str, runs: Sequence[EndedRun], begin_ms: int, end_ms: int
+    name: str, runs: Sequence[PlannedRun], begin_ms: int, end_ms: int
 ) -> ClientActivity:
     costs = [run.cost_microusd for run in runs if run.cost_microusd is not None]
     worked, paused = list[tuple[int, int]](), list[tuple[int, int]]()

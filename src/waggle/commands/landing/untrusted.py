@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from waggle.ranking.candidates import count_untrusted_worker_candidates
 from waggle.space import LocalSpace
 from waggle.utils.text import format_count
-from waggle.view.accepted_vector import list_accepted_replicas
+from waggle.view.accepted_vector import get_accepted_seqs
 from waggle.view.trust import get_trusted_replicas
 
 DEVICES_MAX = 3
@@ -17,7 +17,7 @@ DEVICES_MAX = 3
 def count_untrusted_candidates(space: LocalSpace) -> dict[str, int]:
     """Count, by device, the passing candidates that are ignored because it is not trusted."""
     db = space.refresh_view()
-    untrusted = {*list_accepted_replicas(db)} - get_trusted_replicas(db, space.replica)
+    untrusted = get_accepted_seqs(db).keys() - get_trusted_replicas(db, space.replica)
     return count_untrusted_worker_candidates(db, untrusted) if untrusted else {}
 
 
