@@ -41,7 +41,10 @@ _SITUATION_TEXTS = {
     ),
     "overtaken": (
         "the merged change was made before the latest edit or `/waggle` comment",
-        "Reopen the issue to get a new attempt with its current text and comments.",
+        (
+            "Reopen the issue to get a new attempt with its current text and comments. If someone "
+            "without write access edited it, read it first, and remove and apply the label again."
+        ),
     ),
     "unread": (
         "the agent has not seen the latest comments",
