@@ -48,32 +48,27 @@ class RankingFold:
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        db, ruled_tasks = tables.db, set[str]()
+        db = tables.db
         by_kind: dict[type[Body], list[tuple[Entry, Any]]] = defaultdict(list)
         for entry in entries:
             by_kind[type(entry.body)].append((entry, entry.body))
-        if decisions := by_kind[Ruling] + by_kind[Rejection]:
-            ruled_tasks = rulings.fold_rulings(tables, decisions)
-        if published := by_kind[Candidate]:
-            added = candidates.fold_candidates(tables, published)
-            for candidate in added:
-                votes.activate_pending_votes(db, candidate.number, candidate.author)
-            ruled_tasks |= rulings.filter_tasks_with_decisions(
-                db, {candidate.task for candidate in added}
-            )
+        ruled_tasks = rulings.fold_rulings(tables, by_kind[Ruling] + by_kind[Rejection])
+        added = candidates.fold_candidates(tables, by_kind[Candidate])
+        for candidate in added:
+            votes.activate_pending_votes(db, candidate.number, candidate.author)
+        ruled_tasks |= rulings.filter_tasks_with_decisions(
+            db, {candidate.task for candidate in added}
+        )
         for task in ruled_tasks:
             last = next(iter(rulings.list_for_task(db, task)), None)
             ruling = None if last is None else (last.candidate, last.made)
             candidates.mark_candidates_by_ruling(db, task, ruling, rulings.get_rejections(db, task))
-        if check_entries := by_kind[Check]:
-            checks.fold_checks(tables, check_entries)
+        checks.fold_checks(tables, by_kind[Check])
         for entry, record in by_kind[VerdictRecord]:
             verdicts.store_verdict(tables, entry, record.candidate, record.verdict)
         comparisons.fold_comparisons(tables, by_kind[Comparison])
-        if tiebreak_entries := by_kind[Value] + by_kind[Answer]:
-            tiebreak.fold_values_and_answers(tables, tiebreak_entries)
-        if vote_entries := by_kind[Vote]:
-            votes.fold_votes(tables, vote_entries)
+        tiebreak.fold_values_and_answers(tables, by_kind[Value] + by_kind[Answer])
+        votes.fold_votes(tables, by_kind[Vote])
 
 
 RANKING_FOLD = RankingFold()

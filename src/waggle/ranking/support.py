@@ -15,8 +15,6 @@ LISTED_GROUPS_MAX = 3
 
 def count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[VoterGroup, int]]:
     """Count the distinct authors that each voter group has among identical candidates."""
-    if len(group) == 1:
-        return {group[0].group.key: (group[0].group, 1)}
     authors_by_group: dict[str, tuple[VoterGroup, set[str]]] = {}
     for candidate in group:
         authors_by_group.setdefault(candidate.group.key, (candidate.group, set()))[1].add(
@@ -89,8 +87,6 @@ def list_trusted_group_strengths(support: GroupSupport) -> list[tuple[int, int]]
 
 def combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> int:
     """Return the combined strength of `n` voters of a group. It stays below 1 if unverified."""
-    if n == 1 and not voter_group.unverified:
-        return strength
     effective_voters = (
         ONE - (ONE >> min(n + 2, SCALE_BITS))
         if voter_group.unverified

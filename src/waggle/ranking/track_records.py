@@ -7,6 +7,7 @@ computed from the newest candidates of trusted devices and cached with the ballo
 from __future__ import annotations
 
 import sqlite3
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
@@ -121,14 +122,17 @@ def compute_track_records(
         db, {item.family for item in recent} | {family for _, family, _ in cast_votes}
     )
     keys = {number: _get_group_key(text, trusted_replicas) for number, text in families.items()}
-    histories = {
-        key: _HistoryBuilder(device) for key, device in keys.values() if key != UNTRUSTED_GROUP
-    }
+    authored: dict[str, list[AuthoredCandidate]] = defaultdict(list)
+    voted: dict[str, list[tuple[int, bool]]] = defaultdict(list)
     for item in recent:
-        histories[keys[item.family][0]].add_candidate(item, outcomes.get(item.number))
+        authored[keys[item.family][0]].append(item)
     for number, family, approves in cast_votes:
-        if (voter := histories.get(keys[family][0])) is not None:
-            voter.add_vote(outcomes[number], approves=approves)
+        voted[keys[family][0]].append((number, approves))
+    histories = {
+        key: _build_history(device, authored[key], voted[key], outcomes)
+        for key, device in dict(keys.values()).items()
+        if key != UNTRUSTED_GROUP
+    }
     longest = sorted(
         histories,
         key=lambda key: (-len(histories[key].judged), -len(histories[key].submissions), key),
@@ -139,8 +143,7 @@ def compute_track_records(
         *sorted({item.device for item in compared.values() if item.device is not None}),
     ]
     newcomer_indexes = {device: len(compared) + number for number, device in enumerate(devices)}
-    sources = [item.build() for item in compared.values()]
-    sources += [VoterHistory(device=device) for device in devices]
+    sources = [*compared.values(), *(VoterHistory(device=device) for device in devices)]
     correct = [item for item in judged if outcomes[item.number]]
     tasks: dict[str, set[str]] = {item.task: set() for item in judged}
     for item in correct:
@@ -184,33 +187,24 @@ def list_recent_candidate_outcomes(
     ]
 
 
-class _HistoryBuilder:
-    """Collects the history of one voter group."""
-
-    def __init__(self, device: str | None) -> None:
-        self.device = device
-        self.judged: list[bool] = []
-        self.rejected: list[bool] = []
-        self.submissions: dict[str, str] = {}
-        self.blind = True
-
-    def add_candidate(self, candidate: AuthoredCandidate, right: bool | None) -> None:  # noqa: FBT001 - data
-        self.submissions.setdefault(candidate.task, candidate.result)
-        self.blind &= bool(candidate.blind)
-        if right is not None:
-            self.judged.append(right)
-
-    def add_vote(self, right: bool, *, approves: bool) -> None:  # noqa: FBT001 - data
-        (self.judged if approves else self.rejected).append(right)
-
-    def build(self) -> VoterHistory:
-        return VoterHistory(
-            judged=self.judged,
-            rejected=self.rejected,
-            submissions=self.submissions,
-            device=self.device,
-            blind=self.blind and bool(self.submissions),
-        )
+def _build_history(
+    device: str | None,
+    authored: Sequence[AuthoredCandidate],
+    voted: Sequence[tuple[int, bool]],
+    outcomes: Mapping[int, bool],
+) -> VoterHistory:
+    """Return a group's history. `voted` lists each candidate's number and if it was approved."""
+    submissions: dict[str, str] = {}
+    for item in authored:
+        submissions.setdefault(item.task, item.result)
+    backed = [item.number for item in authored] + [number for number, approves in voted if approves]
+    return VoterHistory(
+        judged=[outcomes[number] for number in backed if number in outcomes],
+        rejected=[outcomes[number] for number, approves in voted if not approves],
+        submissions=submissions,
+        device=device,
+        blind=bool(authored) and all(item.blind for item in authored),
+    )
 
 
 def _determine_candidate_correctness(

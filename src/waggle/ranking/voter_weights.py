@@ -121,8 +121,6 @@ class Weights(Struct, frozen=True):
         A group that only repeats another leaves the weight unchanged.
         """
         weights = self.approvals
-        if len(support) < 2:
-            return sum([weights[index] * strength >> 16 for index, strength in support])
         ordered = sorted(support, key=lambda item: (-abs(weights[item[0]]), item))
         parts = _discount_correlated_voters(
             [index for index, _ in ordered], weights, self.correlation

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from waggle.log.entry import Agent, Body, Entry, Id, Percent
+from waggle.log.entry import Body, Entry, Id, Percent
 from waggle.ranking import candidates
 from waggle.ranking.candidates import Text, get_agent_family
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
@@ -101,14 +101,10 @@ a race, because outside a race anyone can vote under an agent's name.
 
 def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
     """Store votes. The triggers update their tallies."""
-    voters: dict[tuple[str, Agent, bool], tuple[int, int]] = {}
     rows: list[tuple[int, int, int, int, int, str, int, int]] = []
     for entry, body in entries:
-        voter_key = (entry.replica, entry.by, body.raced)
-        numbers = voters.get(voter_key)
-        if numbers is None:
-            numbers = voters[voter_key] = _intern_voter(tables, entry, raced=body.raced)
-        voter, family = numbers
+        voter = tables.intern_name(entry.writer)
+        family = tables.intern_name(get_agent_family(entry.by, entry.writer, raced=body.raced))
         # Use only integers and strings: sqlite3 looks up an adapter for every None and bool.
         reason, blind = body.reason or "", 1 if body.blind else 0
         candidate, raced = tables.intern_name(body.candidate), 1 if body.raced else 0
@@ -119,14 +115,6 @@ def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
     tables.db.executemany(
         _UPSERT_VOTE,
         [(*vote, 1 if authors.get(vote[0], vote[1]) != vote[1] else 0) for vote in rows],
-    )
-
-
-def _intern_voter(tables: Tables, entry: Entry, *, raced: bool) -> tuple[int, int]:
-    """Return the interned numbers of a voter and of its family."""
-    writer = entry.writer
-    return tables.intern_name(writer), tables.intern_name(
-        get_agent_family(entry.by, writer, raced=raced)
     )
 
 
