@@ -217,29 +217,25 @@ def _format_event_lines(event: Event) -> Iterator[str]:
     elif event.slot is None:
         yield sanitize_line(message) or event.event
     else:
-        yield f"{event.agent}: {' '.join(_describe_agent_event(event))}"
+        yield f"{event.agent}: {_describe_agent_event(event)}"
 
 
-def _describe_agent_event(event: Event) -> Iterator[str]:
+def _describe_agent_event(event: Event) -> str:
     if event.event == "check":
-        yield f"{'passes' if event.exit == 0 else 'fails'} the existing tests:"
-        yield sanitize_line(event.command or "", 100)
-        return
+        command = sanitize_line(event.command or "", 100)
+        return f"{'passes' if event.exit == 0 else 'fails'} the existing tests: {command}"
     if event.event == "planned" and event.status:
-        yield f"previously {event.status}"
-        return
+        return f"previously {event.status}"
     if event.event == "doing":
-        yield sanitize_line(event.message or "")
-        return
+        return sanitize_line(event.message or "")
     if event.event == "checkpoint":
-        yield f"saved a checkpoint ({event.size} bytes)"
-        return
+        return f"saved a checkpoint ({event.size} bytes)"
     label = _format_end_status(event) if event.event == "ended" else event.event
     label = {"planned": "queued", "checking": "running tests"}.get(label, label)
     message = event.message or ""
     if event.status == "crashed":  # The last line of its output usually has the cause.
         message = message.strip().rpartition("\n")[2]
-    yield f"{label}: {sanitize_line(message)}" if message else label
+    return f"{label}: {sanitize_line(message)}" if message else label
 
 
 def _format_end_status(event: Event) -> str:

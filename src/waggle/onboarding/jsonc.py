@@ -153,22 +153,17 @@ class JsonDocument:
             "\n",
         }:
             start = member.start  # otherwise the following text would join the comment
-        cuts = [(start, member.end)]
         after = (
             member.end
             + len(self.without_comments[member.end :])
             - len(self.without_comments[member.end :].lstrip())
         )
         if self.without_comments[after] == ",":
-            cuts.append((after, after + 1))
-        elif index:
+            return self.text[:start] + self.text[member.end : after] + self.text[after + 1 :]
+        if index:
             comma = self.without_comments.index(",", container.members[index - 1].end)
-            cuts.insert(0, (comma, comma + 1))
-        pieces, offset = [], 0
-        for begin, end in cuts:
-            pieces.append(self.text[offset:begin])
-            offset = end
-        return "".join(pieces) + self.text[offset:]
+            return self.text[:comma] + self.text[comma + 1 : start] + self.text[member.end :]
+        return self.text[:start] + self.text[member.end :]
 
 
 # --- JSON entries --------------------------------------------------------------------------------

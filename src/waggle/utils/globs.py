@@ -83,8 +83,6 @@ def _matches_any(matchers: Iterable[Callable[[str], bool]], path: str) -> bool:
 _GLOBSTAR = None
 """Represents a ``**`` segment, which matches any number of directories."""
 
-_NEVER_MATCHES = re.compile(r"(?!)")
-"""A sentinel after the last segment that matches no name."""
 
 _Segment = re.Pattern[str] | None
 
@@ -106,27 +104,15 @@ def _compile_matcher(glob: str) -> Callable[[str], bool]:
 
 
 def _match_segments(segments: Sequence[_Segment], names: Sequence[str]) -> bool:
-    """Return whether `segments` match all of `names`, backtracking only to the last ``**``.
-
-    An earlier ``**`` never needs to be widened: the segments after it were matched as early as
-    possible, so widening it only leaves fewer names for the rest. The running time is at most the
-    product of the two lengths.
-    """
+    """Return whether `segments` match all of `names`, in at most the product of their lengths."""
     last = segments[-1]
     if last is not _GLOBSTAR and not last.match(names[-1]):
         return False
-    segment_index = name_index = 0
-    backtrack: tuple[int, int] | None = None
-    while name_index < len(names):
-        pattern = segments[segment_index] if segment_index < len(segments) else _NEVER_MATCHES
-        if pattern is _GLOBSTAR:
-            backtrack = (segment_index, name_index)
-            segment_index += 1
-        elif pattern.match(names[name_index]):
-            segment_index, name_index = segment_index + 1, name_index + 1
-        elif backtrack:
-            backtrack = (backtrack[0], backtrack[1] + 1)
-            segment_index, name_index = backtrack[0] + 1, backtrack[1]
-        else:
-            return False
-    return all(pattern is _GLOBSTAR for pattern in segments[segment_index:])
+    # The numbers of leading names that the segments so far can match, in ascending order.
+    counts: Sequence[int] = [0]
+    for pattern in segments:
+        if pattern is not _GLOBSTAR:
+            counts = [n + 1 for n in counts if n < len(names) and pattern.match(names[n])]
+        elif counts:
+            counts = range(counts[0], len(names) + 1)
+    return len(names) in counts

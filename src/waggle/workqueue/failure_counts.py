@@ -6,11 +6,9 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from msgspec import Struct
-
 from waggle.errors import WaggleError
 from waggle.ledger import effects, factory
-from waggle.log.entry import Body
+from waggle.log.entry import Entry
 from waggle.ranking import rulings
 from waggle.ranking.candidates import Candidate
 from waggle.space import LocalSpace
@@ -41,22 +39,17 @@ def count_failures(space: LocalSpace) -> tuple[tuple[int, int], ...]:
     )
 
 
-class _LogEvent(Struct, frozen=True, gc=False):
-    """A log entry that the statistics use."""
-
-    at: int
-    replica: str
-    by: str
-    id: str
-    body: Body
-
-
-def _read_events(space: LocalSpace) -> list[_LogEvent]:
+def _read_events(space: LocalSpace) -> list[Entry]:
     """Return the accepted entries of the relevant kinds from all logs, in time order."""
     accepted = space.get_accepted_entries()
     events = [
-        _LogEvent(
-            link.envelope.at, replica, link.envelope.by.name, link.id, decode_json(link.line, kind)
+        Entry(
+            id=link.id,
+            replica=replica,
+            seq=link.seq,
+            at=link.envelope.at,
+            by=link.envelope.by,
+            body=decode_json(link.line, kind),
         )
         for replica in space.updater.get_log_ends()
         for link in accepted.iter_links(replica)
@@ -70,7 +63,7 @@ def _sum_counts(*parts: tuple[int, int]) -> tuple[int, int]:
     return sum(part[0] for part in parts), sum(part[1] for part in parts)
 
 
-def count_double_and_total_claims(events: Iterable[_LogEvent]) -> tuple[int, int]:
+def count_double_and_total_claims(events: Iterable[Entry]) -> tuple[int, int]:
     """Return the number of claims on tasks that another device held, and of all claims.
 
     Two agents on one device never hold the same task, because the second yields immediately.
@@ -88,23 +81,23 @@ def count_double_and_total_claims(events: Iterable[_LogEvent]) -> tuple[int, int
                 replica != event.replica and ends_ms > now_ms
                 for replica, _, ends_ms in active.values()
             )
-            active[event.id] = (event.replica, event.by, now_ms + body.lease_s * 1000)
+            active[event.id] = (event.replica, event.by.name, now_ms + body.lease_s * 1000)
             task_by_claim[event.id] = body.task
             claims += 1
         elif isinstance(body, TaskRenew | TaskRelease):
             claim_ids = (body.claim,) if isinstance(body, TaskRenew) else body.claims
             for claim in claim_ids:
                 active = claims_by_task[task_by_claim.get(claim, "")]
-                if active.get(claim, ("", ""))[:2] != (event.replica, event.by):
+                if active.get(claim, ("", ""))[:2] != (event.replica, event.by.name):
                     continue  # Only a claim's holder can renew or release it.
                 del active[claim]
                 if isinstance(body, TaskRenew):
-                    active[claim] = (event.replica, event.by, now_ms + body.lease_s * 1000)
+                    active[claim] = (event.replica, event.by.name, now_ms + body.lease_s * 1000)
     return double_claims, claims
 
 
 def _count_candidates_with_dropped_dependencies(
-    space: LocalSpace, db: sqlite3.Connection, events: Sequence[_LogEvent]
+    space: LocalSpace, db: sqlite3.Connection, events: Sequence[Entry]
 ) -> tuple[int, int]:
     """Return how many candidates lost a dependency, and how many have dependencies."""
     candidates = [item.body for item in events if isinstance(item.body, Candidate)]
@@ -118,7 +111,7 @@ def _count_candidates_with_dropped_dependencies(
     return orphaned, len(dependency_lists)
 
 
-def _count_effects_in_doubt(space: LocalSpace, events: Iterable[_LogEvent]) -> tuple[int, int]:
+def _count_effects_in_doubt(space: LocalSpace, events: Iterable[Entry]) -> tuple[int, int]:
     """Return the number of effects whose outcome was ever unknown, and of all effects."""
     ended = [item.body for item in events if isinstance(item.body, EffectEnd)]
     all_effects, in_doubt = (

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from itertools import groupby
 from typing import Any, Literal
 
 from waggle.clients.output.client_errors import ClientErrorKind
@@ -58,17 +59,10 @@ def parse_passages(
     return reader.passages, reader
 
 
-def _collapse_blank_lines(rows: Sequence[str]) -> Iterator[str]:
-    """Yield `rows` without leading or trailing blank lines, and with runs of them collapsed."""
-    has_started = has_gap = False
-    for row in rows:
-        if not row.strip():
-            has_gap = has_started
-            continue
-        if has_gap:
-            yield ""
-        yield row
-        has_started, has_gap = True, False
+def _collapse_blank_lines(rows: Sequence[str]) -> list[str]:
+    """Return `rows` without leading or trailing blank lines, and with runs of them collapsed."""
+    groups = groupby(rows, key=lambda row: bool(row.strip()))
+    return [row for has_text, paragraph in groups if has_text for row in ("", *paragraph)][1:]
 
 
 class _PassageCollector(TranscriptReader):

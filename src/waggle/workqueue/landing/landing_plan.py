@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.ranking.verdicts import format_verdict
 from waggle.space import LocalSpace
 from waggle.state.branch import TreeCheck
@@ -210,31 +210,26 @@ def _merge_candidates_onto(
     tree = MergeCache(repository).create_memory_tree(onto)
     new_commits: list[NewCommit] = []
     for candidate_id in candidates:
-        new_commit = _build_merge_commit(queue, candidate_id, tree)
-        if new_commit is not None:
-            new_commits.append(new_commit)
+        candidate = queue.candidates.get(candidate_id)
+        if candidate is None:
+            raise WaggleError(
+                "not_found",
+                f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do "
+                "not trust",
+                "Inspect it with `waggle show`. To accept a device's candidates, run "
+                "`waggle members trust`.",
+            )
+        changes = tree.merge(candidate.base, candidate.commit)
+        if isinstance(changes, MergeConflict):
+            raise WaggleError(
+                "failed",
+                f"{shorten_id(candidate_id)} now conflicts with the target: "
+                f"{format_truncated_list(changes.paths, 5)}",
+                "Nothing was changed. Run `waggle work` to have an agent rebase it.",
+            )
+        if changes:
+            new_commits.append(
+                build_candidate_commit(queue.tasks[candidate.task], candidate, changes)
+            )
     written = write_commits(repository, onto, new_commits)
     return written[-1].commit if written else onto
-
-
-def _build_merge_commit(queue: QueueState, candidate_id: str, tree: MemoryTree) -> NewCommit | None:
-    candidate = queue.candidates.get(candidate_id)
-    if candidate is None:
-        raise WaggleError(
-            "not_found",
-            f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do not "
-            "trust",
-            "Inspect it with `waggle show`. To accept a device's candidates, run `waggle members "
-            "trust`.",
-        )
-    changes = tree.merge(candidate.base, candidate.commit)
-    if isinstance(changes, MergeConflict):
-        raise WaggleError(
-            "failed",
-            f"{shorten_id(candidate_id)} now conflicts with the target: "
-            f"{format_truncated_list(changes.paths, 5)}",
-            "Nothing was changed. Run `waggle work` to have an agent rebase it.",
-        )
-    return (
-        build_candidate_commit(queue.tasks[candidate.task], candidate, changes) if changes else None
-    )

@@ -103,19 +103,11 @@ def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
     )
 
 
-def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
-    """Rank a task's candidates by `rule`, or else by the task's rule or the default.
-
-    `task` is an id or a unique prefix. Raises `not_found`, `ambiguous` or `invalid`.
-    """
-    return _rank_candidates(space, task, rule, with_track_records=True)
-
-
 def rank_among(
     space: LocalSpace, task: str, among: Collection[str], *, with_track_records: bool = True
 ) -> Outcome:
     """Rank only the candidates `among`, whichever of them is on the integration branch."""
-    return _rank_candidates(space, task, None, with_track_records=with_track_records, among=among)
+    return rank_candidates(space, task, with_track_records=with_track_records, among=among)
 
 
 def find_leader(
@@ -125,20 +117,24 @@ def find_leader(
 
     Track records are computed only if they can change the winner, so do not show the voter groups.
     """
-    ranked = _rank_candidates(space, task, None, with_track_records=False)
+    ranked = rank_candidates(space, task, with_track_records=False)
     if len(ranked.places) > 1 and ranked.places[0].by != outcome.ON_BRANCH:
         ranked = rank_candidates(space, task)
     return ranked.winner, [place.candidate for place in ranked.places]
 
 
-def _rank_candidates(
+def rank_candidates(
     space: LocalSpace,
     task: str,
-    rule: str | None,
+    rule: str | None = None,
     *,
-    with_track_records: bool,
+    with_track_records: bool = True,
     among: Collection[str] | None = None,
 ) -> Outcome:
+    """Rank a task's candidates by `rule`, or else by the task's rule or the default.
+
+    `task` is an id or a unique prefix. Raises `not_found`, `ambiguous` or `invalid`.
+    """
     db = space.refresh_view()
     stored_task = find_task(db, task)
     warning = ""

@@ -345,9 +345,13 @@ class BranchTester:
                 environments=runner.environments,
             )
         except WaggleError as error:
-            if isinstance(error, HookRejectedError) and self._try_record_hook_rejection(
-                snapshot, error
+            if isinstance(error, HookRejectedError) and record_hook_rejection(
+                self.space, snapshot.queue, error
             ):
+                reason = error.rejection[:REASON_CHARS_MAX]
+                message = f"{shorten_id(error.candidate)} cannot land: {reason}"
+                self._notify("unfit", message, snapshot.queue.candidates[error.candidate].task)
+                self._wakeup.set()
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
             self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
@@ -358,16 +362,6 @@ class BranchTester:
         where = f"pushed to {remote}/{name}" if remote else f"on {name}"
         self._notify("landed", f"{candidates} {where}")
         self._wakeup.set()
-
-    def _try_record_hook_rejection(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
-        """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
-        if not record_hook_rejection(self.space, snapshot.queue, error):
-            return False
-        candidate = snapshot.queue.candidates[error.candidate]
-        reason = error.rejection[:REASON_CHARS_MAX]
-        self._notify("unfit", f"{shorten_id(candidate.id)} cannot land: {reason}", candidate.task)
-        self._wakeup.set()
-        return True
 
     async def stop(self) -> None:
         if self.active_job is not None:
