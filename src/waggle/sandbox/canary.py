@@ -10,10 +10,9 @@ from __future__ import annotations
 
 import contextlib
 import os
-import selectors
 import shlex
 import shutil
-import socket
+import socketserver
 import sys
 import tempfile
 import threading
@@ -23,6 +22,7 @@ from msgspec import Struct, structs
 
 from waggle.sandbox import host_tools, mounts
 from waggle.sandbox.base import Sandbox
+from waggle.utils.files import write_file
 from waggle.utils.process import ProcessResult, run_process
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -35,6 +35,7 @@ _INTERPRETERS = {
 }
 """Where to look for each interpreter, and the files that show that a project uses it."""
 _END_MARKER = "end"
+_STOP_POLL_S = 0.01
 
 
 class CanaryResult(Struct, frozen=True, kw_only=True):
@@ -188,11 +189,9 @@ def _set_up_targets(
 
 def _plant_file(directory: str, stack: contextlib.ExitStack) -> str:
     """Create a file in `directory` that lasts as long as `stack`, and return its path."""
-    fd, path = tempfile.mkstemp(prefix=".waggle-canary-", dir=directory)
-    stack.callback(os.remove, path)
-    with open(fd, "wb") as file:
-        file.write(b"canary\n")
-    return path
+    file = stack.enter_context(tempfile.NamedTemporaryFile(prefix=".waggle-canary-", dir=directory))  # noqa: SIM115 - `stack` closes it
+    write_file(file.name, b"canary\n")
+    return file.name
 
 
 def _build_read_check(action: str, path: str) -> _CanaryCheck:
@@ -202,40 +201,23 @@ def _build_read_check(action: str, path: str) -> _CanaryCheck:
 @contextlib.contextmanager
 def _listen_on_loopback(evidence: str) -> Iterator[int]:
     """Yield the port of a listener that creates the file `evidence` before it hangs up."""
-    stop_sender, stop_receiver = socket.socketpair()
-    with (
-        socket.create_server(("127.0.0.1", 0)) as listener,
-        stop_receiver,
-        selectors.DefaultSelector() as selector,
-    ):
-        selector.register(listener, selectors.EVENT_READ)
-        selector.register(stop_receiver, selectors.EVENT_READ)
 
-        def serve() -> None:
-            while all(key.fileobj is listener for key, _ in selector.select()):
-                with listener.accept()[0] as connection, contextlib.suppress(OSError):
-                    # Editors connect to new local ports too, to see whether to forward them.
-                    connection.settimeout(CANARY_TIMEOUT_S)
-                    if b"/canary" in _read_git_packet(connection):
-                        os.close(os.open(evidence, os.O_CREAT | os.O_WRONLY, 0o600))
+    class Handler(socketserver.StreamRequestHandler):
+        timeout = CANARY_TIMEOUT_S
 
-        thread = threading.Thread(target=serve, name="canary-listener", daemon=True)
-        thread.start()
+        def handle(self) -> None:
+            # Editors connect to new local ports too, to see whether to forward them.
+            with contextlib.suppress(OSError, ValueError):  # not git, so not the canary
+                packet_bytes = int(self.rfile.read(4), 16)
+                if b"/canary" in self.rfile.read(max(0, packet_bytes - 4)):
+                    write_file(evidence, b"")
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(_STOP_POLL_S,), daemon=True).start()
         try:
-            yield listener.getsockname()[1]
+            yield server.server_address[1]
         finally:
-            stop_sender.close()
-            thread.join()
-
-
-def _read_git_packet(connection: socket.socket) -> bytes:
-    """Return the first packet, which git sends in two parts, or nothing for another protocol."""
-    with connection.makefile("rb") as stream:
-        try:
-            size = int(stream.read(4), 16)
-        except ValueError:  # not git, so not the canary
-            return b""
-        return stream.read(max(0, size - 4))
+            server.shutdown()
 
 
 def _evaluate_checks(

@@ -63,12 +63,12 @@ def truncate_middle(log_path: str) -> None:
     """
     with contextlib.suppress(FileNotFoundError):  # nothing was printed yet
         if os.path.getsize(log_path) > OUTPUT_BYTES_MAX:
-            with open(f"{log_path}.new", "wb", opener=_open_private) as target:
+            with open(f"{log_path}.new", "wb", opener=open_private) as target:
                 target.write(read_capped_log(log_path))
             os.replace(f"{log_path}.new", log_path)
 
 
-def _open_private(path: str, flags: int) -> int:
+def open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 

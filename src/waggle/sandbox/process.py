@@ -12,8 +12,7 @@ import json
 import os
 import signal
 import weakref
-from collections.abc import Iterator, Mapping, Sequence
-from typing import IO
+from collections.abc import Mapping, Sequence
 
 import psutil
 from msgspec import Struct
@@ -91,10 +90,14 @@ async def start_process(
     started.
     """
     _write_pid_file(pid_file, None)
+    # bubblewrap's PID namespace ends every process, so there they need no marker.
+    is_marked = not any(os.path.basename(argument) == "bwrap" for argument in argv)
     try:
+        os.makedirs(os.path.dirname(log_path), exist_ok=True)
         with (
-            _open_stdin_and_log(stdin, log_path) as (source, sink),
-            _open_inherited_fds(argv, pid_file) as inherited_fds,
+            open(log_path, "ab", opener=capped_log.open_private) as sink,  # noqa: ASYNC230 - a quick local call
+            open_stdin_file(stdin) as source,
+            strays.open_marker(pid_file) if is_marked else contextlib.nullcontext() as marker_fd,
         ):
             process = await asyncio.create_subprocess_exec(
                 *argv,
@@ -104,7 +107,7 @@ async def start_process(
                 stdout=sink,
                 stderr=asyncio.subprocess.STDOUT,
                 start_new_session=True,
-                pass_fds=(*inherited_fds, *fds),
+                pass_fds=(*filter(None, [marker_fd]), *fds),
             )
     except (OSError, ValueError) as error:
         raise WaggleError(
@@ -114,25 +117,6 @@ async def start_process(
         ) from error
     _write_pid_file(pid_file, process.pid)
     return process
-
-
-@contextlib.contextmanager
-def _open_stdin_and_log(stdin: bytes, log_path: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-    """Yield a file that contains `stdin`, and the log file opened for appending."""
-    os.makedirs(os.path.dirname(log_path), exist_ok=True)
-    fd = os.open(log_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    with open(fd, "ab") as sink, open_stdin_file(stdin) as source:
-        yield source, sink
-
-
-@contextlib.contextmanager
-def _open_inherited_fds(argv: Sequence[str], pid_file: str) -> Iterator[tuple[int, ...]]:
-    """Yield the marker's descriptor, unless bubblewrap's PID namespace ends every process."""
-    if any(os.path.basename(argument) == "bwrap" for argument in argv):
-        yield ()
-    else:
-        with strays.open_marker(pid_file) as marker_fd:
-            yield (marker_fd,)
 
 
 async def stop_process(process: asyncio.subprocess.Process) -> None:

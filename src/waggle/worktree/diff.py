@@ -28,7 +28,6 @@ from waggle.worktree.commits import (
     LINK,
     FileChange,
     list_file_changes,
-    open_common_git,
     read_blobs,
     to_display_path,
 )
@@ -95,41 +94,27 @@ def build_diffstat(repository: Repository, base: str | None, commit: str) -> byt
     return commits.run_diff_tree(repository, base, commit, "--stat", "-M", "--text")
 
 
-def format_change_size(repository: Repository, base: str | None, commit: str) -> str:
-    """Return the size of a change as text, such as `2 files, +9 -2`."""
+def _measure_change(repository: Repository, base: str | None, commit: str) -> tuple[int, int, int]:
+    """Return the number of changed files, added lines and removed lines."""
     rows = commits.run_diff_tree(repository, base, commit, "--numstat", "-M", "--text").splitlines()
     counts = [row.split(b"\t")[:2] for row in rows]  # dashes for a binary file
     added, removed = (
         sum(int(count[side].replace(b"-", b"0")) for count in counts) for side in (0, 1)
     )
-    return f"{len(rows)} file{'s' * (len(rows) != 1)}, +{added} -{removed}"
+    return len(rows), added, removed
+
+
+def format_change_size(repository: Repository, base: str | None, commit: str) -> str:
+    """Return the size of a change as text, such as `2 files, +9 -2`."""
+    files, added, removed = _measure_change(repository, base, commit)
+    return f"{files} file{'s' * (files != 1)}, +{added} -{removed}"
 
 
 def count_changed_lines(
     repository: Repository, base: str | None, commit_ids: Sequence[str]
 ) -> Mapping[str, tuple[int, int]]:
     """Return the number of added and removed lines for each of `commit_ids`."""
-    if base is None or not commit_ids:
-        return {}
-    for commit_id in commit_ids:
-        commits.enforce_changed_file_limit(repository, base, commit_id)
-    query = "".join(f"{commit_id} {base}\n" for commit_id in commit_ids).encode()
-    diff_args = ("diff-tree", "-r", "--stdin", "--no-ext-diff", "--no-textconv", "--numstat", "-M")
-    counts = dict.fromkeys(commit_ids, (0, 0))
-    commit = ""
-    for row in (
-        open_common_git(repository)
-        .run(*diff_args, "--text", data=query)
-        .decode(errors="replace")
-        .splitlines()
-    ):
-        fields = row.split("\t")
-        if len(fields) == 1:
-            commit = row
-        elif fields[0].isdecimal() and commit in counts:
-            added, removed = counts[commit]
-            counts[commit] = added + int(fields[0]), removed + int(fields[1])
-    return counts
+    return {item: _measure_change(repository, base, item)[1:] for item in commit_ids if base}
 
 
 def format_diff_for_prompt(repository: Repository, before: str, after: str) -> str:
