@@ -527,8 +527,4 @@ def _get_file_age_s(common_dir: str, mtime: float) -> float:
 
 def _is_ref_file_corrupt(path: str) -> bool:
     """Return whether a ref file exists but contains neither an object id nor a symbolic ref."""
-    try:
-        with open(path, "rb") as file:
-            return not REF_FILE_PATTERN.fullmatch(file.read(4096))
-    except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
-        return False
+    return not REF_FILE_PATTERN.fullmatch(read_file_start(path)) and os.path.isfile(path)

@@ -39,15 +39,9 @@ class Pack:
 
 def _encode_object_header(type_code: int, size: int) -> bytes:
     """Encode the header of a pack entry: its type and uncompressed size."""
-    rest = size >> 4
-    return bytes([bool(rest) << 7 | type_code << 4 | size & 15]) + (
-        _encode_varint(rest) if rest else b""
-    )
-
-
-def _encode_varint(value: int) -> bytes:
-    encoded = bytearray()
-    while value > 127:
-        encoded.append(value & 127 | 128)
-        value >>= 7
-    return bytes([*encoded, value])
+    header, rest = bytearray([type_code << 4 | size & 15]), size >> 4
+    while rest:
+        header[-1] |= 128  # another byte follows
+        header.append(rest & 127)
+        rest >>= 7
+    return bytes(header)

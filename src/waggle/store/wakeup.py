@@ -1,8 +1,8 @@
 """Wake the store's sync daemon after an append in any process, so that it need not poll the disk.
 
-The daemon listens on a loopback UDP socket and writes its port and a random token to a file in the
-store. After an append is durable, the writer sends one datagram to that port. Sending never blocks
-or fails. The datagram has no content; the daemon reads the journal.
+The daemon listens on a loopback UDP socket and writes its port to a file in the store. After an
+append is durable, the writer sends one datagram to that port. Sending never blocks or fails. The
+datagram has no content; the daemon reads the journal, so a stray one is harmless.
 
 No wake-up is lost as long as the daemon drains the socket before reading the journal, and reads it
 once after creating the socket. Processes that share a store but not a loopback interface, such as
@@ -12,7 +12,7 @@ containers, cannot wake the daemon, so it also polls occasionally.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -25,13 +25,11 @@ if TYPE_CHECKING:
 
 WAKEUP_FILE = "bell"
 PID_FILE = "node.pid"
-TOKEN_BYTES = 16
 DRAIN_MAX = 1024
 """The most datagrams that one `drain` reads. If more are queued, the socket stays readable."""
 DAEMON_LOCK_WAIT_MS = 500
 """How long a daemon waits for its lock, which `is_daemon_running` holds briefly."""
 _LOOPBACK = "127.0.0.1"
-_FILE_BYTES_MAX = 64
 
 
 def wake_daemon(store_dir: str) -> None:
@@ -44,26 +42,25 @@ def wake_daemon(store_dir: str) -> None:
 def _send_wakeup(address_line: bytes) -> None:
     import socket  # imported lazily: most stores have no daemon
 
-    port, _, token = address_line.partition(b" ")
+    port = address_line.partition(b" ")[0]  # an older daemon writes more
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         sender.settimeout(0)
-        sender.sendto(token, (_LOOPBACK, int(port)))
+        sender.sendto(b"!", (_LOOPBACK, int(port)))
 
 
 class WakeupListener:
     """The daemon's wake-up socket. Create and close it while holding the daemon lock."""
 
-    def __init__(self, store_dir: str, entropy: Callable[[int], bytes]) -> None:
+    def __init__(self, store_dir: str) -> None:
         """Bind a port and publish it. Raise OSError if binding fails, `environment` if writing."""
         import socket
 
         self._path = os.path.join(store_dir, WAKEUP_FILE)
-        self._token = entropy(TOKEN_BYTES).hex().encode()
         self.socket: socket.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             self.socket.settimeout(0)
             self.socket.bind((_LOOPBACK, 0))
-            self._address_line = b"%d %s" % (self.socket.getsockname()[1], self._token)
+            self._address_line = b"%d" % self.socket.getsockname()[1]
             write_private_file(self._path, self._address_line.decode())
         except BaseException:
             self.socket.close()
@@ -73,18 +70,11 @@ class WakeupListener:
         """Return the socket's descriptor, which becomes readable on a wake-up."""
         return self.socket.fileno()
 
-    def drain(self) -> bool:
-        """Read queued datagrams without blocking and return whether any had the right token."""
-        was_woken = False
-        for _ in range(DRAIN_MAX):
-            try:
-                was_woken = self.socket.recv(_FILE_BYTES_MAX) == self._token or was_woken
-            except BlockingIOError:
-                break  # the queue is empty
-            except OSError:
-                # Windows reports an oversized datagram this way. It did not come from waggle.
-                continue
-        return was_woken
+    def drain(self) -> None:
+        """Discard the queued datagrams without blocking."""
+        with suppress(OSError):  # the queue is empty, or else the socket stays readable
+            for _ in range(DRAIN_MAX):
+                self.socket.recv(1)
 
     def close(self) -> None:
         """Close the socket and delete the wake-up file unless another daemon has replaced it."""

@@ -294,7 +294,7 @@ class SyncDaemon:
             first_space = spaces[0]
             stack.enter_context(hold_daemon_lock(first_space.store_dir))
             replica = first_space.replica
-            wakeup = WakeupListener(first_space.store_dir, first_space.runtime.entropy)
+            wakeup = WakeupListener(first_space.store_dir)
             stack.callback(wakeup.close)
             self.peer = Peer(
                 self.config.live,

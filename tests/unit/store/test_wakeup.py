@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import random
 import selectors
 import signal
 import socket
@@ -21,10 +20,10 @@ from waggle.store.wakeup import WakeupListener, hold_daemon_lock, is_daemon_runn
 
 TIMEOUT_S = 90
 DAEMON_SCRIPT = """
-import os, sys
+import sys
 from waggle.store.wakeup import WakeupListener, hold_daemon_lock
 with hold_daemon_lock(sys.argv[1]):
-    listener = WakeupListener(sys.argv[1], os.urandom)
+    listener = WakeupListener(sys.argv[1])
     print("open", flush=True)
     sys.stdin.readline()
     listener.close()
@@ -42,16 +41,16 @@ for number in range(int(count)):
 
 @pytest.fixture
 def listener(tmp_path: Path) -> Iterator[WakeupListener]:
-    wakeup_listener = WakeupListener(str(tmp_path), random.Random(1).randbytes)
+    wakeup_listener = WakeupListener(str(tmp_path))
     yield wakeup_listener
     wakeup_listener.close()
 
 
-def wait_for_wakeup(wakeup_listener: WakeupListener) -> bool:
+def wait_for_wakeup(wakeup_listener: WakeupListener, timeout_s: float = TIMEOUT_S) -> bool:
     """Wait for a wake-up and return whether one arrived before the timeout."""
     with selectors.DefaultSelector() as selector:
         selector.register(wakeup_listener, selectors.EVENT_READ)
-        return bool(selector.select(TIMEOUT_S))
+        return bool(selector.select(timeout_s))
 
 
 @contextmanager
@@ -90,12 +89,12 @@ def test_wakeup_from_any_process_reaches_daemon(tmp_path: Path, listener: Wakeup
 
 
 def test_drain_reads_everything_without_blocking(tmp_path: Path, listener: WakeupListener) -> None:
-    assert not listener.drain()
+    listener.drain()
     for _ in range(3):
         wake_daemon(str(tmp_path))
     assert wait_for_wakeup(listener)
-    assert listener.drain()
-    assert not listener.drain()
+    listener.drain()
+    assert not wait_for_wakeup(listener, 0)
 
 
 def test_wakeup_does_not_block_when_daemon_is_not_reading(
@@ -103,16 +102,24 @@ def test_wakeup_does_not_block_when_daemon_is_not_reading(
 ) -> None:
     for _ in range(20_000):  # far more than its queue holds
         wake_daemon(str(tmp_path))
-    assert listener.drain()
+    assert wait_for_wakeup(listener)
 
 
-def test_datagram_without_token_is_ignored(tmp_path: Path, listener: WakeupListener) -> None:
+def test_stray_datagrams_are_drained(tmp_path: Path, listener: WakeupListener) -> None:
     assert (tmp_path / wakeup.WAKEUP_FILE).stat().st_mode & 0o077 == 0
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for data in (b"", b"x" * 32, b"x" * 9000):
             sender.sendto(data, listener.socket.getsockname())
     assert wait_for_wakeup(listener)
-    assert not listener.drain()
+    listener.drain()
+    assert not wait_for_wakeup(listener, 0)
+
+
+def test_older_daemon_is_woken(tmp_path: Path, listener: WakeupListener) -> None:
+    path = tmp_path / wakeup.WAKEUP_FILE
+    path.write_bytes(path.read_bytes() + b" 0123abcd")
+    wake_daemon(str(tmp_path))
+    assert wait_for_wakeup(listener)
 
 
 @pytest.mark.parametrize(
@@ -138,20 +145,17 @@ def test_killed_daemon_leaves_harmless_file_and_next_daemon_works(tmp_path: Path
         pass
     assert daemon.returncode == -signal.SIGKILL
     wake_daemon(str(tmp_path))
-    stale_content = (tmp_path / wakeup.WAKEUP_FILE).read_bytes()
     with hold_daemon_lock(str(tmp_path)):
-        wakeup_listener = WakeupListener(str(tmp_path), random.Random(2).randbytes)
-        assert (tmp_path / wakeup.WAKEUP_FILE).read_bytes() != stale_content
+        wakeup_listener = WakeupListener(str(tmp_path))
         wake_daemon(str(tmp_path))
         assert wait_for_wakeup(wakeup_listener)
-        assert wakeup_listener.drain()
         wakeup_listener.close()
     assert sorted(os.listdir(tmp_path)) == ["node.lock"]
 
 
 def test_closing_keeps_another_daemons_file(tmp_path: Path) -> None:
-    old = WakeupListener(str(tmp_path), random.Random(1).randbytes)
-    new = WakeupListener(str(tmp_path), random.Random(2).randbytes)
+    old = WakeupListener(str(tmp_path))
+    new = WakeupListener(str(tmp_path))
     old.close()
     wake_daemon(str(tmp_path))
     assert wait_for_wakeup(new)
