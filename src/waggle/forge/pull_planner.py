@@ -220,6 +220,8 @@ def _plan_open_pull(
     if any(item.state == "closed" for item in before):
         # That takes back a rejection, and so changes what the queue offers.
         yield from _plan_recording(lane, pull, records, "record that it was reopened")
+    elif _is_reshaped(before, records[0]):  # that too changes what the queue offers and knows
+        yield from _plan_recording(lane, pull, records, "record what others have pushed")
     elif takeover:
         yield from _plan_recording(lane, pull, records, _describe_recording(records[0]))
         yield from _plan_notices(observed, [pull_notices.describe_takeover(pull.number, takeover)])
@@ -236,6 +238,11 @@ def _plan_open_pull(
         )
     else:
         yield from _plan_updates(lane, observed, records, state, settings)
+
+
+def _is_reshaped(before: Sequence[ForgePull], record: ForgePull) -> bool:
+    """Return whether others have changed the contents of a pull request since its last record."""
+    return any(old.candidate == record.candidate and old.commit != record.commit for old in before)
 
 
 def _explain_takeover(lane: Lane, observed: ObservedPull, target: str) -> str:

@@ -356,6 +356,12 @@ def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
     return _select_planned_runs(db, "WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica")
 
 
+def list_rebased_candidates(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return the candidates of `task` that an agent was asked to rebase."""
+    rows = db.execute("SELECT refits FROM run_plan WHERE task = ? AND refits IS NOT NULL", (task,))
+    return [candidate for (candidate,) in rows]
+
+
 def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[PlannedRun]:
     """Return the runs that ended since `since_ms`, in order."""
     return _select_planned_runs(

@@ -136,7 +136,9 @@ def test_revision_replaces_the_candidate_and_closing_rejects_both(project: Forge
     project.request_changes(
         task, "write('a.txt', open('a.txt').read() + '!'); write('why', prompt)"
     )
-    assert project.work().result["started"] == 1
+    outcome = project.work().result
+    assert outcome["started"] == 1
+    assert [row["finding"]["line"] for row in outcome["branch"]["results"]] == ["", ""]
     assert project.content("waggle/next", "a.txt") == "first!"
     assert "```\n- a.txt:1 `first`: DO" in project.content("waggle/next", "why")
     assert "b.txt" in project.files()

@@ -100,9 +100,14 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
         make_lane(head=BranchHead(commit="x", is_own=False), offer=REVISION),
         [NOTE, f"push a2 to {BRANCH}", DESCRIBE],
     ),
+    "changed by a person": (
+        make_lane(head=replace(HEAD, shared=("b", "c")), offer=None, reviews=(REQUEST,)),
+        ["record what others have pushed"],
+    ),
     "other base": (make_lane(pull=replace(PULL, base="v1")), TAKE_OVER),
     "dropped after a person's push": (
-        make_lane(head=replace(HEAD, shared=("b", "c")), offer=None, withdrawal="gone"),
+        make_lane(head=replace(HEAD, shared=("b", "c")), offer=None, withdrawal="gone",
+                  records=(replace(RECORD, base="b", commit="c"),)),
         TAKE_OVER,
     ),
     "merged into another base": (

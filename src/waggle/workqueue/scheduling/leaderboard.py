@@ -18,6 +18,8 @@ from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
+from waggle.state.forge import read_revision_runs
+from waggle.state.runs import list_rebased_candidates
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
@@ -174,11 +176,17 @@ def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> 
     """Return the finding of `task`, to be shown with `candidate` if one is given.
 
     The level describes the candidate that ranks first, so it is left out for any other. So is a
-    line that only explains the ranking.
+    line that only explains the ranking. Versions that were revised or rebased are no rivals of it.
     """
-    if candidates.count_for_task(space.refresh_view(), task) < 2:
+    db = space.refresh_view()
+    if candidates.count_for_task(db, task) < 2:
         return RankingFinding()
     ranked = rank_candidates(space, task)
+    revisions = read_revision_runs(db, get_trusted_replicas(db, space.replica)).values()
+    replaced = {*list_rebased_candidates(db, task), *(item.candidate for item in revisions)}
+    ids = {place.candidate.id for place in ranked.places}
+    if candidate and (among := ids - (replaced - {candidate})) != ids:
+        ranked = rank_among(space, task, among)
     finding = ranked.finding
     is_other = ranked.places and candidate not in {None, ranked.places[0].candidate.id}
     return msgspec.structs.replace(
