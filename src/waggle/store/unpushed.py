@@ -74,7 +74,8 @@ def withhold_commits(
     """Keep `commits` under private refs."""
     if commits:
         objects.pin_commits(commits)  # durable until the refs below take over
-        objects.refs.set_refs({format_private_ref(kind, space, item): item for item in commits})
+        for commit in commits:  # `set_refs` is not durable
+            objects.refs.set_ref(format_private_ref(kind, space, commit), commit)
         if not objects.is_gc_running():
             objects.unpin_commits(commits)
 
