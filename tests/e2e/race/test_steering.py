@@ -9,6 +9,10 @@ import signal
 from tests.e2e.race.test_review_comments import install_client
 from tests.support.race.workspace import TEST, Workspace, wait_until
 
+from waggle.log.entry import Agent
+from waggle.space import Draft
+from waggle.state.steering import AgentStop
+
 
 def test_conversation_gets_each_message_and_edit_once_across_a_kill(workspace: Workspace) -> None:
     def wait_in_turn(name: str) -> str:
@@ -100,3 +104,18 @@ def test_plain_command_restarts_with_its_task_the_message_and_its_files(
     assert [run["status"] for run in result["runs"]] == ["done"]
     prompt = workspace.content(result["winner"]["commit"], "prompt.txt")
     assert (prompt.count("write a report"), prompt.count("keep it short")) == (1, 1)
+
+
+def test_stop_from_the_log_leaves_an_outdated_candidate_to_a_resumed_race(
+    workspace: Workspace,
+) -> None:
+    quick = workspace.write_agent("quick", "open('note.md', 'w').write('x')")
+    slow = workspace.write_agent("slow", workspace.wait_script("never"))
+    race = workspace.start("race", "use crimson", "--agent", quick, "--agent", slow)
+    task = race.wait_for_event("ended")["task"]
+    workspace.json("task", "edit", task, "--prompt", "use teal")
+    with workspace.space() as space:  # as another device's `waggle stop` arrives
+        space.append(Draft(body=AgentStop(task=task)), Agent(name="me"))
+    assert [run["status"] for run in race.finish().result["runs"]] == ["done", "stopped"]
+    resumed = workspace.waggle("race", "--resume", "--task", task, "--json")
+    assert [run["status"] for run in resumed.result["runs"]] == ["done", "stopped", "done"]

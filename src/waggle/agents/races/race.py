@@ -37,6 +37,7 @@ from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
 from waggle.space import LocalSpace
 from waggle.state.runs import Run
+from waggle.state.steering import list_stops
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner import baselines, differential, runner
 from waggle.testrunner.baseline_check import check_baseline
@@ -49,6 +50,7 @@ from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_test_names, shorten_id
+from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
@@ -144,6 +146,7 @@ class Race:
             return change_monitor.describe_changes(before, after) if before and after else []
 
     async def _run_all(self) -> None:
+        earlier_stops = self._read_task_stops()  # resuming the race overrides those
         await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
@@ -164,7 +167,8 @@ class Race:
                 async with asyncio.TaskGroup() as self._group:
                     for run in runs:
                         self._schedule_run(run)
-                runs = [] if self.only_slots else self._plan_revisions()
+                is_stopped = not self._read_task_stops() <= earlier_stops
+                runs = [] if self.only_slots or is_stopped else self._plan_revisions()
             await self._baseline_task
             await self._compare_candidates()
         finally:
@@ -240,6 +244,12 @@ class Race:
             )
 
     # --- Runs ------------------------------------------------------------------------------------
+
+    def _read_task_stops(self) -> set[int]:
+        """Return the timestamps of the stops in force that concern all of the task's agents."""
+        db = self.space.refresh_view()
+        stops = list_stops(db, self.task.id, get_trusted_replicas(db, self.space.replica))
+        return {at for agent, at in stops if agent is None}
 
     def _plan_revisions(self) -> list[Run]:
         """Plan and announce a revision of each candidate that an edit or a message has outdated."""
