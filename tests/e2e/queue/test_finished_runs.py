@@ -6,12 +6,16 @@ import asyncio
 import contextlib
 import signal
 from pathlib import Path
+from unittest import mock
 
 import psutil
 import pytest
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
 
 from waggle.agents.runs.checkpointer import Checkpointer
+from waggle.space import LocalSpace
+from waggle.state.runs import FinishedWork
+from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.delivery import Delivery
 
@@ -89,3 +93,19 @@ def hand_over_finished_work(workspace: Workspace) -> None:
     workspace.waggle(*work, cwd=clone)
     assert workspace.count_marks("ran") == 1
     assert workspace.git("-C", str(clone), "show", "waggle/next:note.md") == "x"
+
+
+@pytest.mark.parametrize("is_trusted", [False, True])
+def test_only_a_trusted_device_can_declare_a_checkpoint_finished(
+    space: LocalSpace, monkeypatch: pytest.MonkeyPatch, *, is_trusted: bool
+) -> None:
+    work = FinishedWork(checkpoint="1" * 40, text_hash="2" * 16, message="its own message")
+    monkeypatch.setattr(finished_runs, "list_finished_work", lambda *_: [("other", "sh", work)])
+    if is_trusted:
+        monkeypatch.setattr(finished_runs, "get_trusted_replicas", lambda *_: {"other"})
+    attempt = mock.Mock(space=space)
+    attempt.steering.text_hash = work.text_hash
+    attempt.steering.has_news.return_value = False
+    plan = AttemptPlan(task="3" * 64, agent="a", base="", initial_change=("", work.checkpoint))
+    adopted, _ = finished_runs.adopt_finished_work(attempt, plan)
+    assert (adopted is not None) == is_trusted

@@ -15,6 +15,7 @@ from waggle.agents.runs.submission import Submission
 from waggle.log.entry import DEVICE_CHARS
 from waggle.state.runs import FinishedWork, list_finished_work
 from waggle.view.pools import filter_enrolled
+from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import AttemptPlan
 
 SAME_SIGNAL_WINDOW_S = 1.0
@@ -64,7 +65,7 @@ def describe_finished_work(
 def adopt_finished_work(
     attempt: AttemptRunner, plan: AttemptPlan
 ) -> tuple[FinishedWork | None, AttemptPlan]:
-    """Spare `attempt` its agent if it starts from another device's finished work on the same text.
+    """Spare `attempt` its agent if a trusted device has finished this work for the same text.
 
     Return that work, and `plan` with its author, who must not become its reviewer.
     """
@@ -72,9 +73,10 @@ def adopt_finished_work(
         return None, plan
     space, steering = attempt.space, attempt.steering
     db, wanted = space.refresh_view(), (plan.initial_change[1], steering.text_hash)
+    others = get_trusted_replicas(db, space.replica) - {space.replica}
     for replica, command, work in list_finished_work(db, plan.task):
         # An invited worker's change must not pass as this device's, which is checked less.
-        is_usable = replica != space.replica and not filter_enrolled(db, {replica})
+        is_usable = replica in others and not filter_enrolled(db, {replica})
         if is_usable and (work.checkpoint, work.text_hash) == wanted and not steering.has_news():
             os.makedirs(space.get_run_path(plan.task), exist_ok=True)
             attempt.save_process_end()
