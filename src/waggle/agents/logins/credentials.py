@@ -306,7 +306,7 @@ class LoginManager:
             yield
         finally:
             ended.set()
-            await asyncio.shield(job)
+            await asyncio.wait({job})  # its failure must not replace the outcome of the block
 
     async def sync_periodically(self, ended: asyncio.Event) -> None:
         """Sync the logins periodically while a race runs, and once more when it has ended."""

@@ -418,3 +418,17 @@ def test_only_a_plausible_timestamp_makes_a_login_newer(client: str) -> None:
     )
     with_boolean = build_login_file(True, "new")  # noqa: FBT003 - a value in a file
     assert merge_refreshed_tokens(login, build_login_file(0, "old"), with_boolean) is None
+
+
+def test_login_that_cannot_be_written_does_not_fail_a_finished_race(
+    homes: tuple[Path, list[Path], LoginManager],
+) -> None:
+    user, runs, logins = homes
+    (user / f"{CODEX}.{os.getpid()}.new").mkdir()  # in the way of the atomic write
+
+    async def race() -> None:
+        async with logins.keep_synced():
+            write_json(runs[0], CODEX, make_codex_login(2))
+
+    asyncio.run(race())
+    assert read_json(user) == make_codex_login(1)
