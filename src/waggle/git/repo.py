@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import re
 from abc import abstractmethod
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal, Protocol
 
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
@@ -23,8 +23,8 @@ RefUpdate = tuple[str, str, str | None]
 """`(name, new, old)` for a compare-and-swap. `old` is None if the ref must not exist."""
 TreeEntries = dict[bytes, tuple[bytes, str]]
 """The entries of a tree, mapping each name to its mode and object id."""
-TreeRow = tuple[bytes, bytes, str]
-"""The name, mode and object id of one entry of a tree."""
+_TREE_ROW = re.compile(rb"([0-7]+ [^\0]*\0.{20})|.+", re.DOTALL)
+"""Captures one entry of a tree, or else consumes the malformed rest, which keeps this linear."""
 
 
 class Refs(Protocol):
@@ -236,16 +236,18 @@ def encode_tree(tree_entries: TreeEntries) -> bytes:
 
 def parse_tree(tree: bytes) -> TreeEntries:
     """Return the entries of a tree object, or raise ValueError if it is malformed."""
-    return {name: (mode, oid) for name, mode, oid in iter_tree_rows(tree)}
+    return {name: (mode, oid) for name, mode, oid in map(parse_tree_row, split_tree_rows(tree))}
 
 
-def iter_tree_rows(tree: bytes) -> Iterator[TreeRow]:
-    """Yield the entries of a tree object as stored, or raise ValueError if it is malformed."""
-    offset = 0
-    while offset < len(tree):
-        end = tree.find(b"\0", offset)  # slicing the remainder would take quadratic time
-        mode, _, name = tree[offset:end].partition(b" ")
-        if end < 0 or len(tree) < end + 21 or not mode or mode.strip(b"01234567"):
-            raise ValueError("not a tree")
-        offset = end + 21
-        yield name, mode, tree[end + 1 : offset].hex()
+def split_tree_rows(tree: bytes) -> list[bytes]:
+    """Return the unparsed entries of a tree object, or raise ValueError if it is malformed."""
+    rows: list[bytes] = _TREE_ROW.findall(tree)
+    if rows and not rows[-1]:
+        raise ValueError("not a tree")
+    return rows
+
+
+def parse_tree_row(row: bytes) -> tuple[bytes, bytes, str]:
+    """Return the name, mode and object id in a result of `split_tree_rows`."""
+    mode, _, name = row[:-21].partition(b" ")
+    return name, mode, row[-20:].hex()

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from waggle.errors import DamagedError
 from waggle.git.libgit2 import OID_CHARS
-from waggle.git.repo import TREE_MODE, ObjectType, Repo, TreeRow, iter_tree_rows
+from waggle.git.repo import TREE_MODE, ObjectType, Repo, parse_tree_row, split_tree_rows
 from waggle.git.subprocess_git import EMPTY_TREE, Git
 from waggle.utils.ids import is_hex
 from waggle.worktree.commits import ABSENT, CHANGED_MAX, DEPTH_MAX, FILES_MAX
@@ -93,19 +93,19 @@ def diff_commits(repo: Repo, before: str, after: str) -> TreeDiff | None:
     return None
 
 
-def read_tree_rows(repo: Repo, tree: str) -> set[TreeRow]:
-    """Return the entries of a tree. Raise WaggleError if it is missing or corrupt."""
+def read_tree_rows(repo: Repo, tree: str) -> set[bytes]:
+    """Return the unparsed entries of a tree. Raise WaggleError if it is missing or corrupt."""
     kind, data = ("tree", b"") if tree == EMPTY_TREE else repo.read_object(tree)
     with suppress(ValueError):  # reported below
         if kind == "tree":
-            return set(iter_tree_rows(data))
+            return set(split_tree_rows(data))
     raise make_malformed_object_error(tree, "tree")
 
 
-def build_listing(rows: Iterable[TreeRow]) -> Listing:
+def build_listing(rows: Iterable[bytes]) -> Listing:
     """Separate the files in `rows` from the directories."""
     files, directories = dict[str, FileEntry](), dict[str, str]()
-    for raw_name, mode, oid in sorted(rows):  # a malformed tree may repeat a name
+    for raw_name, mode, oid in sorted(map(parse_tree_row, rows)):  # a tree may repeat a name
         name = raw_name.decode(errors="surrogateescape")
         if file := parse_file_entry(mode.decode().zfill(len(ABSENT)), oid):
             files[name] = file

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterable, Mapping
 from itertools import permutations
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from tests.conftest import World
@@ -14,6 +15,7 @@ from tests.support.race.workspace import TREE_BOMB_SCRIPT
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.git.repo import parse_tree, parse_tree_row
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 
@@ -396,3 +398,22 @@ def test_chain_written_in_steps_equals_the_chain_written_at_once(world: World) -
     write_commits(repo.repository, base, [three])
     repo.git("gc", "--quiet", "--prune=now")
     assert repo.files(repo.merge_cache.write_chain(repo.repository, base, chain)[-1].commit)
+
+
+def test_diff_parses_only_the_entries_that_differ(repo: BareRepo) -> None:
+    """Every candidate would otherwise pay for all the files in each directory that it touches."""
+    files = {f"file{number}": "1\n" for number in range(50)}
+    before, after = repo.commits([files, {**files, "file7": "2\n"}])
+    with mock.patch("waggle.merge.tree_diff.parse_tree_row", wraps=parse_tree_row) as parse:
+        assert repo.merge_cache.get_changed_paths(before, after) == {"file7"}
+    assert parse.call_count == 2
+
+
+@pytest.mark.parametrize(
+    "rest", [b"1", b"100644 b\0short", b"9 b\0" + bytes(20), pytest.param(b"1 " * 10**6, id="long")]
+)
+def test_tree_with_a_malformed_end_is_refused(rest: bytes) -> None:
+    row = b"100644 a\n b\0" + bytes(20)
+    assert parse_tree(row) == {b"a\n b": (b"100644", "0" * 40)}
+    with pytest.raises(ValueError, match="not a tree"):
+        parse_tree(row + rest)
