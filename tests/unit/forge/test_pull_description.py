@@ -1,5 +1,7 @@
 """The title and text of a pull request, and what happens to people's edits of them."""
 
+import time
+
 import pytest
 from msgspec.structs import replace
 from tests.support.forge.devices import Device
@@ -78,3 +80,10 @@ def test_agent_is_asked_to_fill_in_the_template(device: Device, forge: MemoryFor
 def test_summary_of_a_revision_is_one_paragraph(end: str) -> None:
     message = f"Done.\n**CHANGED THIS TIME:** It rounds\nup now.{end}"
     assert find_change_summary(message) == "It rounds\nup now."
+
+
+def test_summary_is_found_in_linear_time() -> None:
+    rules = "\n-" * 30_000
+    started_s = time.process_time()
+    assert find_change_summary(f"CHANGED THIS TIME: x{rules}") == f"x{rules}"
+    assert time.process_time() - started_s < 2

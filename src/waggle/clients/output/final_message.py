@@ -124,7 +124,7 @@ def find_marked_question(message: str) -> str:
 
 def find_change_summary(message: str) -> str:
     """Return the last paragraph that starts with `CHANGES_MARKER`, without it, or ""."""
-    pattern = rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W*COMMIT MESSAGE|\Z)"
+    pattern = rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W{{0,20}}COMMIT MESSAGE|\Z)"
     return "".join(re.findall(pattern, message)[-1:]).strip()
 
 
