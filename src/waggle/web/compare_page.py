@@ -39,8 +39,9 @@ from waggle.web.site import PageRequest, PageView
 from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree import undo_log
 from waggle.worktree.commits import to_display_path
-from waggle.worktree.diff import count_changed_lines
+from waggle.worktree.diff import measure_change
 
+LINE_COUNTS_CACHED_MAX = 10_000
 LINES_BYTES_MAX = 200_000
 """Larger candidates show their size in bytes instead of lines."""
 HIDDEN_TEST_PREFIX = "kept-back test "
@@ -182,7 +183,7 @@ def _build_candidate_rows(
     run_by_candidate = {run.candidate: run for run in list_runs(db, task.id) if run.candidate}
     local_slots = {run.candidate: run.slot for run in list_runs(db, task.id, context.space.replica)}
     logged_counts = _read_logged_pass_counts(context, task)
-    size_labels = _format_change_sizes(context, [group[0].candidate for group in groups])
+    size_labels = [format_candidate_size(context, group[0].candidate) for group in groups]
     rows = []
     for n, group in enumerate(groups):
         first = group[0].candidate
@@ -292,28 +293,18 @@ def _sum_pass_counts(check_results: Iterable[CheckResult], *, hidden: bool) -> P
     return PassCount(total - sum(check.fails for check in test_runs), total) if test_runs else None
 
 
-@lru_cache(64)
-def _count_changed_lines(
-    git_dir: str, base: str | None, ids: tuple[str, ...]
-) -> Mapping[str, tuple[int, int]]:
-    return count_changed_lines(Repository(git_dir, None), base, ids)
+@lru_cache(LINE_COUNTS_CACHED_MAX)
+def _format_line_counts(git_dir: str, base: str, commit: str) -> str:
+    _, added, removed = measure_change(Repository(git_dir, None), base, commit)
+    return f"+{added} \N{MINUS SIGN}{removed}"
 
 
-def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
-    """Return each candidate's added and removed lines, or its size if they cannot be counted."""
-    commits_by_base: dict[str | None, list[str]] = {}
-    for candidate in ranked:
-        commit = candidate.commit if candidate.size < LINES_BYTES_MAX else None
-        if commit and context.space.objects.is_object_readable(commit):
-            commits_by_base.setdefault(candidate.base, []).append(commit)
-    labels = {
-        (base, commit): f"+{added} \N{MINUS SIGN}{removed}"
-        for base, ids in commits_by_base.items()
-        for commit, (added, removed) in _count_changed_lines(
-            context.repository.common_dir, base, tuple(sorted(ids))
-        ).items()
-    }
-    return [labels.get((item.base, item.commit or "")) or format_size(item.size) for item in ranked]
+def format_candidate_size(context: Context, candidate: BallotCandidate) -> str:
+    """Return a candidate's added and removed lines, or its size if they cannot be counted."""
+    commit = candidate.commit if candidate.size < LINES_BYTES_MAX else None
+    if candidate.base and commit and context.space.objects.is_object_readable(commit):
+        return _format_line_counts(context.repository.common_dir, candidate.base, commit)
+    return format_size(candidate.size)
 
 
 # --- per-test results ----------------------------------------------------------------------------

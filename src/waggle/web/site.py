@@ -49,7 +49,7 @@ class PageRequest(Struct, frozen=True, kw_only=True):
     needs: Needs
 
     def get_query_param(self, name: str) -> str:
-        """Return a query parameter, or `default` if it is absent."""
+        """Return a query parameter, or "" if it is absent."""
         return self.query.get(name, "")
 
     def get_query_int(self, name: str, default: int, maximum: int) -> int:

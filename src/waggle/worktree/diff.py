@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 from msgspec import Struct
@@ -94,7 +94,7 @@ def build_diffstat(repository: Repository, base: str | None, commit: str) -> byt
     return commits.run_diff_tree(repository, base, commit, "--stat", "-M", "--text")
 
 
-def _measure_change(repository: Repository, base: str | None, commit: str) -> tuple[int, int, int]:
+def measure_change(repository: Repository, base: str | None, commit: str) -> tuple[int, int, int]:
     """Return the number of changed files, added lines and removed lines."""
     rows = commits.run_diff_tree(repository, base, commit, "--numstat", "-M", "--text").splitlines()
     counts = [row.split(b"\t")[:2] for row in rows]  # dashes for a binary file
@@ -106,15 +106,8 @@ def _measure_change(repository: Repository, base: str | None, commit: str) -> tu
 
 def format_change_size(repository: Repository, base: str | None, commit: str) -> str:
     """Return the size of a change as text, such as `2 files, +9 -2`."""
-    files, added, removed = _measure_change(repository, base, commit)
+    files, added, removed = measure_change(repository, base, commit)
     return f"{files} file{'s' * (files != 1)}, +{added} -{removed}"
-
-
-def count_changed_lines(
-    repository: Repository, base: str | None, commit_ids: Sequence[str]
-) -> Mapping[str, tuple[int, int]]:
-    """Return the number of added and removed lines for each of `commit_ids`."""
-    return {item: _measure_change(repository, base, item)[1:] for item in commit_ids if base}
 
 
 def format_diff_for_prompt(repository: Repository, before: str, after: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from unittest import mock
 
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
@@ -101,3 +102,14 @@ def test_diff_and_transcript_with_several_agents_and_a_resumed_one(workspace: Wo
     assert workspace.json("transcript", task, "ann")["status"] == "unfinished"
     workspace.unblock("go")
     race.finish()
+
+
+def test_event_log_is_read_once_for_all_agents_of_a_task(space: LocalSpace) -> None:
+    me = Agent(name="me")
+    task = space.append(Draft(body=TaskAdd(title="paint")), me).id
+    plan_runs_and_claim_task(space, task, ["true", "false"], me)
+    for slot in (1, 2):
+        space.append(Draft(body=RunPhase(task=task, slot=slot, phase="agent")), me)
+    with mock.patch.object(running, "read_events", return_value=[]) as read_events:
+        list_running_agents(space)
+    assert read_events.call_count == 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import cache
 
 from waggle.agents.races.event_log import LoggedEvent, read_events
 from waggle.agents.races.race_status import is_race_running
@@ -57,10 +58,11 @@ def list_running_agents(space: LocalSpace, task: str | None = None) -> list[Runn
     its race falls silent.
     """
     db, now_ms = space.refresh_view(), space.runtime.now_ms()
+    read_once = cache(lambda task_id: list(read_events(space, task_id)))
     running = []
     for run in runs.list_open_runs(db, now_ms - PHASE_MS_MAX, task):
         is_local = run.replica == space.replica
-        logged = read_events(space, run.task) if is_local else ()
+        logged = read_once(run.task) if is_local else ()
         events = [event for event in logged if event.slot == run.slot]
         unobserved_ms = 0 if is_local else max(0, now_ms - timestamp_to_millis(run.seen_at))
         is_silent = run.is_race and unobserved_ms > RACE_SILENCE_MS_MAX
