@@ -147,7 +147,11 @@ def summarize_reviews(reviews: Sequence[Review]) -> ReviewState:
     """Return the state of the reviews, in which one request outweighs any approval."""
     if list_open_requests(reviews):
         return "changes_requested"
-    return "approved" if any(review.state == "approved" for review in reviews) else "none"
+    return (
+        "approved"
+        if any(review.state == "approved" and not review.is_dismissed for review in reviews)
+        else "none"
+    )
 
 
 def _build_review_key(number: int, review: Review) -> str:

@@ -174,7 +174,7 @@ class ReviewComment(Model, frozen=True, kw_only=True):
 
 
 class Review(Model, frozen=True, kw_only=True):
-    """A submitted review that has not been dismissed.
+    """A submitted review, other than a request for changes that someone has dismissed.
 
     A single comment on a line, and a reply in a thread, are reviews in the state `commented`.
     """
@@ -185,6 +185,8 @@ class Review(Model, frozen=True, kw_only=True):
     body: str = ""
     is_official: bool = True
     """Whether the author has write access or is trusted. Anyone may review a public repository."""
+    is_dismissed: bool = False
+    """Whether it is an approval that no longer counts. What it says and settles still does."""
     comments: tuple[ReviewComment, ...] = ()
     """The comments on files. They are only loaded for official reviews."""
     created_ms: int = 0

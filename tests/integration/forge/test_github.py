@@ -23,6 +23,7 @@ from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER
 
 from waggle.forge.drivers import github_graphql
 from waggle.forge.errors import ForgeError
+from waggle.forge.feedback import list_standing_reviews, summarize_reviews
 from waggle.forge.model import CommitStatus, Issue, LabelEvent, PullRequest, ReviewComment
 
 pytestmark = needs_description
@@ -189,6 +190,7 @@ def test_overflowing_edit_history_names_no_editor(forge: GitHubWorld) -> None:
     [
         ({"errors": [{"type": "FORBIDDEN", "message": "No"}]}, "missing_scope"),
         ({"errors": [{"type": "RATE_LIMITED", "message": "Later"}]}, "rate_limited"),
+        ({"errors": [{"type": "RATE_LIMIT", "message": "Later"}]}, "rate_limited"),
         ({"errors": [{"message": "ghp_valid-for-tests is odd"}]}, "rejected"),
         ({"data": {"repository": {"issue": {}}}}, "bad_response"),
     ],
@@ -244,16 +246,40 @@ def test_test_merge_is_not_a_merge_commit(forge: GitHubWorld) -> None:
     assert (pull.merge_commit, closed.state, closed.merge_commit) == ("", "closed", "")
 
 
-def test_dismissed_approval_does_not_revive_a_request_for_changes(forge: GitHubWorld) -> None:
-    pull = open_pull(forge)
-    forge.submit_review(pull.number, "changes_requested", "old")
-    forge.submit_review(pull.number, "changes_requested", "stays", author=OWNER)
+@pytest.mark.parametrize("has_events", [True, False])
+def test_stale_approval_loses_its_verdict_but_not_its_text(
+    forge: GitHubWorld, *, has_events: bool
+) -> None:
+    pull, comment = open_pull(forge), ReviewComment(body="Rename", path="change.txt", line=1)
+    forge.submit_review(pull.number, "changes_requested", "settled")
     forge.submit_review(pull.number, "approved")
+    forge.submit_review(pull.number, "approved", "/waggle round up", comments=[comment])
+    forge.dismiss_last_review(pull.number)
     forge.submit_review(pull.number, "commented", "not submitted")
-    *_, approval, draft = forge.state.items[pull.number].reviews
-    approval["state"], draft["state"] = "DISMISSED", "PENDING"
+    draft = forge.state.items[pull.number].reviews[-1]
+    draft["state"] = "PENDING"
     del draft["submitted_at"]
-    assert [review.body for review in forge.open_driver().list_reviews(pull)] == ["stays"]
+    if not has_events:
+        forge.server.inject(Fault(status=403, match="events"))
+    reviews = forge.open_driver().list_reviews(pull)
+    assert summarize_reviews(reviews) == "none"
+    *_, last = standing = list_standing_reviews(reviews)
+    assert [review.body for review in standing] == ["", "/waggle round up"]
+    assert [item.body for item in last.comments] == ["Rename"]
+
+
+def test_dismissed_request_gives_way_to_the_reason(forge: GitHubWorld) -> None:
+    pull = open_pull(forge)
+    forge.submit_review(pull.number, "changes_requested", "stays", author=OWNER)
+    forge.submit_review(pull.number, "changes_requested", "earlier")
+    forge.submit_review(pull.number, "changes_requested", "/waggle round up")
+    forge.dismiss_last_review(pull.number, "/waggle round down")
+    reviews = forge.open_driver().list_reviews(pull)
+    assert [(review.author, review.state, review.body) for review in reviews] == [
+        (OWNER, "changes_requested", "stays"),
+        (REVIEWER, "commented", "earlier"),
+        (OWNER, "commented", "/waggle round down"),
+    ]
 
 
 def test_review_comments_keep_their_place(forge: GitHubWorld) -> None:
@@ -357,6 +383,29 @@ def test_workflow_without_jobs_is_a_check(forge: GitHubWorld) -> None:
     assert [check.needs_person for check in forge.open_driver().list_checks(pull)] == [False, True]
 
 
+@pytest.mark.parametrize("result", ["success", "failure"])
+def test_workflow_is_pending_between_its_jobs(forge: GitHubWorld, result: str) -> None:
+    pull = open_pull(forge)
+    suite = forge.add_suite(pull.head)
+    forge.add_run(suite, "lint", result)
+    suite.has_uncreated_jobs = True
+    assert read_states(forge, pull) == {"CI": "pending", "lint": result}
+
+
+def test_report_under_a_superseded_run_counts_until_it_is_replaced(forge: GitHubWorld) -> None:
+    pull = open_pull(forge)
+    forge.add_run(forge.add_suite(pull.head), "test", "cancelled")
+    current = forge.add_suite(pull.head)
+    forge.add_run(current, "test", "success")
+    forge.publish_report(pull.head, "results", "failure", "1 test failed")
+    for kind in ("valid", "no_actions"):
+        driver = forge.open_driver(kind)
+        report, _ = driver.list_checks(pull)
+        assert (report.state, driver.read_check_log(report)) == ("failure", "1 test failed")
+    forge.add_run(current, "results", "success", summary="All tests passed")
+    assert read_states(forge, pull) == {"results": "success", "test": "success"}
+
+
 def test_log_is_downloaded_without_the_token(forge: GitHubWorld) -> None:
     pull, driver = open_pull(forge), forge.open_driver()
     forge.report_check(pull.head, "test", "failure", log="first\nsecond\n")
@@ -366,7 +415,8 @@ def test_log_is_downloaded_without_the_token(forge: GitHubWorld) -> None:
     assert "authorization" not in download.headers
     assert forge.open_driver("no_actions").read_check_log(check) == ""
     forge.state.logs.clear()
-    assert driver.read_check_log(check) == ""
+    for reader in (driver, forge.open_driver("no_checks")):
+        assert [reader.read_check_log(item) for item in reader.list_checks(pull)] == [""]
 
 
 def test_report_of_another_app_serves_as_its_log(forge: GitHubWorld) -> None:

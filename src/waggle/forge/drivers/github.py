@@ -47,7 +47,10 @@ _DISPLAY_NAMES = {"copilot-pull-request-reviewer[bot]": "copilot"}
 """The apps that GitHub's pages show under another name than their login."""
 _REVIEW_STATES: dict[str, Literal["approved", "changes_requested", "commented"]] = {
     "APPROVED": "approved", "CHANGES_REQUESTED": "changes_requested", "COMMENTED": "commented",
+    "DISMISSED": "approved",  # `_apply_dismissals` leaves no other verdict in this state
 }  # fmt: skip
+_REPLACED_STATES = {"APPROVED": "DISMISSED", "CHANGES_REQUESTED": "COMMENTED"}
+"""What remains of a review whose verdict was replaced by one that is now dismissed."""
 
 
 def _build_api_url(url: str) -> str:
@@ -359,7 +362,13 @@ class GitHubDriver(HttpDriver):
 
     def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
         path = f"{self._repo}/pulls/{pull.number}"
-        reviews = _drop_dismissed_reviews(self._client.get_pages(f"{path}/reviews", api.Review))
+        reviews = self._client.get_pages(f"{path}/reviews", api.Review)
+        reviews = _apply_dismissals(
+            reviews,
+            list_optional(self._client, f"{self._repo}/issues/{pull.number}/events", api.IssueEvent)
+            if any(review.state == "DISMISSED" for review in reviews)
+            else [],
+        )
         # `author_association` does not say: a member or a collaborator may only read.
         authors = {get_login(review.user) for review in reviews}
         admitted = {
@@ -376,6 +385,7 @@ class GitHubDriver(HttpDriver):
                 state=_REVIEW_STATES[review.state],
                 body=review.body or "",
                 is_official=review.id in official,
+                is_dismissed=review.state == "DISMISSED",
                 comments=tuple(
                     _convert_review_comment(comment, resolved)
                     for comment in comments
@@ -428,16 +438,33 @@ def _is_listed(login: str, names: Collection[str]) -> bool:
     return any(name.casefold() in map(str.casefold, spellings) for name in names if name)
 
 
-def _drop_dismissed_reviews(reviews: list[api.Review]) -> list[api.Review]:
-    """Return the submitted reviews that are in force, in the order of their submission.
+def _apply_dismissals(reviews: list[api.Review], events: list[api.IssueEvent]) -> list[api.Review]:
+    """Return the submitted `reviews` and the reasons for dismissals, oldest first.
 
-    Dismissing a review does not bring back the verdict that it had replaced.
+    Only `events` tell which verdict was dismissed. A request for changes is left out, because a
+    person has overruled it. An approval keeps its text, because a push can dismiss it.
     """
+    overruled = {
+        dismissal.review_id
+        for event in events
+        if (dismissal := event.dismissed_review) and dismissal.state != "approved"
+    }
+    # Events are numbered separately, so the sign keeps their IDs apart from those of reviews.
+    reasons = [
+        api.Review(-event.id, event.actor, "COMMENTED", reason, event.created_at)
+        for event in events
+        if event.dismissed_review and (reason := event.dismissed_review.dismissal_message)
+    ]
     kept: list[api.Review] = []
-    for review in sorted(reviews, key=lambda review: to_ms(review.submitted_at)):
+    for review in sorted(reviews + reasons, key=lambda review: to_ms(review.submitted_at)):
         if review.state == "DISMISSED":
-            kept = [old for old in kept if old.user != review.user or old.state == "COMMENTED"]
-        elif review.state in _REVIEW_STATES:
+            kept = [
+                msgspec.structs.replace(old, state=_REPLACED_STATES.get(old.state, old.state))
+                if old.user == review.user
+                else old
+                for old in kept
+            ]
+        if review.state in _REVIEW_STATES and review.id not in overruled:
             kept.append(review)
     return kept
 

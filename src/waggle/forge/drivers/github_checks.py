@@ -47,16 +47,18 @@ class CheckReader:
         return [by_name[name] for name in sorted(by_name)]
 
     def read_log(self, check: CiCheck) -> str:
-        """Return the end of a job's log, or the report of another app's check run."""
+        """Return the end of a job's log, or else the report of the check run."""
         kind, _, number = check.log_id.partition(":")
         if kind == "job":
             try:
-                return self._client.read_log(f"{self._repo}/actions/jobs/{number}/logs")
+                # A report that a workflow publishes is listed like a job, but has no log.
+                if log := self._client.read_log(f"{self._repo}/actions/jobs/{number}/logs"):
+                    return log
             except ForgeError as error:
+                # The failure is still worth reporting without its log.
                 if error.failure != "missing_scope":
                     raise
-                return ""  # The failure is still worth reporting without its log.
-        if kind != "run":
+        if not number or "check_runs" in self._refusals:
             return ""
         run = self._client.get_optional(f"{self._repo}/check-runs/{number}", api.CheckRun)
         output = run.output if run else api.CheckOutput()
@@ -79,7 +81,16 @@ class CheckReader:
         if runs is None:
             # A fine-grained token cannot be given access to the check runs of a private repository.
             runs = [job for workflow in current for job in self._list_jobs(workflow)]
-        runs = [run for run in runs if _get_suite_id(run) not in superseded]
+        # GitHub may file a workflow's report under any run. Unlike a job, a report has a summary.
+        runs = [
+            run
+            for run in runs
+            if _get_suite_id(run) not in superseded
+            or (
+                run.output.summary
+                and all(other.id <= run.id for other in runs if other.name == run.name)
+            )
+        ]
         return [_convert_run(run) for run in runs] + [
             _convert_result(workflow.name or workflow.path, workflow)
             for workflow in current
@@ -124,13 +135,13 @@ def _get_suite_id(run: api.CheckRun) -> int | None:
 
 
 def _adds_to_jobs(workflow: api.WorkflowRun, runs: Iterable[api.CheckRun]) -> bool:
-    """Return whether a workflow has not passed although none of its jobs shows that.
+    """Return whether a workflow is pending or has failed although none of its jobs shows that.
 
     It then awaits approval, has an invalid file, or has jobs that are not created yet.
     """
     jobs = [run for run in runs if _get_suite_id(run) == workflow.check_suite_id]
     return _get_state(workflow.conclusion) != "success" and all(
-        _get_state(job.conclusion) == "success" for job in jobs
+        _get_state(job.conclusion) != _get_state(workflow.conclusion) for job in jobs
     )
 
 

@@ -46,6 +46,8 @@ mutation($id: ID!) {
 }"""
 
 _FAILURE_BY_TYPE: dict[str, tuple[ForgeFailure, str]] = {
+    # GitHub uses both names.
+    "RATE_LIMIT": ("rate_limited", "Run the command again when the hourly limit has been reset."),
     "RATE_LIMITED": ("rate_limited", "Run the command again when the hourly limit has been reset."),
     "FORBIDDEN": (
         "missing_scope",

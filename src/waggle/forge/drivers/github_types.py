@@ -90,6 +90,14 @@ class Issue(Item, frozen=True):
     sub_issues_summary: SubIssuesSummary | None = None
 
 
+class Dismissal(Model, frozen=True):
+    """The verdict that a dismissed review had, and the reason if a person gave one."""
+
+    review_id: int
+    state: str
+    dismissal_message: str | None
+
+
 class IssueEvent(Model, frozen=True):
     """An event in the history of an issue. Edits of the body are not among them."""
 
@@ -98,6 +106,7 @@ class IssueEvent(Model, frozen=True):
     created_at: datetime
     actor: User | None
     label: Label | None = None
+    dismissed_review: Dismissal | None = None
 
 
 class Comment(Model, frozen=True):

@@ -51,7 +51,7 @@ def summarize_workflow(suite: Suite) -> Json:
     """Return the status of a workflow run, and its conclusion once every job has ended."""
     statuses = {run["status"] for run in suite.runs}
     conclusions = [run["conclusion"] for run in suite.runs] or [suite.conclusion]
-    if None in conclusions:
+    if None in conclusions or suite.has_uncreated_jobs:
         return {"status": "waiting" if "waiting" in statuses else "in_progress", "conclusion": None}
     if suite.runs and set(conclusions) <= {"success", "skipped", "neutral"}:
         return {"status": "completed", "conclusion": "success"}
@@ -334,13 +334,13 @@ class GitHubApi:
             self.render_check_run(suite, run)
             for suite in self.state.suites
             if suite.commit == request.params["ref"]
-            for run in select_runs(request, suite)
+            for run in select_runs(request, suite) + suite.reports
         ]
         return respond_with_page(request, runs, "check_runs")
 
     def get_check_run(self, request: Request) -> Response:
         for suite in self.state.suites:
-            for run in suite.runs:
+            for run in suite.runs + suite.reports:
                 if run["id"] == int(request.params["check_run_id"]):
                     return Response(200, self.render_check_run(suite, run))
         raise make_error(404)
@@ -365,6 +365,8 @@ class GitHubApi:
 
     def redirect_to_log(self, request: Request) -> Response:
         job = int(request.params["job_id"])
+        if any(report["id"] == job for suite in self.state.suites for report in suite.reports):
+            raise make_error(404)
         if job not in self.state.logs:
             raise make_error(410, "The log has expired")
         return Response(302, None, {"Location": f"{self.storage_url}/logs/{job}?sig=signature"})

@@ -60,7 +60,7 @@ class Guard:
             response = self._authorize(request, grant) or respond(request)
             self.used[resource] += response.status != 304
         elif resource == "graphql":
-            errors = [{"type": "RATE_LIMITED", "message": "API rate limit exceeded"}]
+            errors = [{"type": "RATE_LIMIT", "message": "API rate limit already exceeded"}]
             response = Response(200, {"errors": errors})
         else:
             response = Response(403, {"message": "API rate limit exceeded"})

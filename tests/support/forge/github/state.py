@@ -66,6 +66,10 @@ class Suite:
     runs: list[Json] = field(default_factory=list)
     replaced_runs: list[Json] = field(default_factory=list)
     """The earlier attempts of jobs that were run again."""
+    has_uncreated_jobs: bool = False
+    """A job with `needs` has no check run until some time after those jobs have ended."""
+    reports: list[Json] = field(default_factory=list)
+    """The check runs that any workflow made through the API. They do not affect this one."""
 
 
 class GitHubState:

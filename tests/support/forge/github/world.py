@@ -188,6 +188,7 @@ class GitHubWorld:
         with self.server.lock:
             self.state.follow_branches()
             pull, review_id = self.state.items[number], next(self.state.ids)
+            assert state == "commented" or author != pull.author, "GitHub refuses the author"
             pull.reviews.append({
                 "id": review_id, "user": render_user(author), "state": state.upper(), "body": body,
                 "commit_id": pull.head, "submitted_at": self.state.touch(pull),
@@ -197,6 +198,18 @@ class GitHubWorld:
                 pull.review_comments.append(comment | shared | {"id": next(self.state.ids)})
             if author in pull.requested_reviewers:
                 pull.requested_reviewers.remove(author)
+
+    def dismiss_last_review(self, number: int, message: str | None = None) -> None:
+        """Dismiss it as the owner, who must give a `message`, or else as stale after a push."""
+        pull = self.state.items[number]
+        review = pull.reviews[-1]
+        assert message or review["state"] == "APPROVED"
+        dismissal = {
+            "review_id": review["id"], "state": review["state"].lower(),
+            "dismissal_message": message, "dismissal_commit_id": None if message else pull.head,
+        }  # fmt: skip
+        review["state"] = "DISMISSED"
+        self.state.add_event(pull, "review_dismissed", OWNER, dismissed_review=dismissal)
 
     def reply_to_review_comment(
         self, number: int, comment_id: str, body: str, *, author: str = REVIEWER
@@ -226,8 +239,9 @@ class GitHubWorld:
             message = f"{pull.title} (#{number})"
             pull.merge_commit = self.git.merge(pull.base, pull.head, message, squash=True)
             self.state.set_open(pull, is_open=False)
-            for closed in re.findall(r"(?i)\b(?:close[sd]?|fix(?:e[sd])?) #(\d+)", pull.body):
-                self.close_issue(int(closed))
+            if pull.base == "main":  # closing keywords work only on the default branch
+                for closed in re.findall(r"(?i)\b(?:close[sd]?|fix(?:e[sd])?) #(\d+)", pull.body):
+                    self.close_issue(int(closed))
 
     # --- CI --------------------------------------------------------------------------------------
 
@@ -243,13 +257,23 @@ class GitHubWorld:
         """
         run_id, conclusion = next(self.state.ids), None if result == "waiting" else result
         run = {
-            "id": run_id, "name": name, "conclusion": conclusion, "output": output,
+            "id": run_id, "name": name, "conclusion": conclusion,
+            "output": dict.fromkeys(("title", "summary", "text")) | output,
             "status": "completed" if conclusion else result or "in_progress",
             "html_url": f"{self.server.url}/{REPOSITORY}/runs/{run_id}",
         }  # fmt: skip
         suite.replaced_runs += [other for other in suite.runs if other["name"] == name]
         suite.runs = [*(other for other in suite.runs if other["name"] != name), run]
         return run_id
+
+    def publish_report(self, commit: str, name: str, conclusion: str, summary: str) -> None:
+        """Create a check run with a workflow's token. It joins the commit's first workflow run."""
+        suite = next(suite for suite in self.state.suites if suite.commit == commit)
+        report = {
+            "id": next(self.state.ids), "name": name, "status": "completed",
+            "conclusion": conclusion, "output": {"title": name, "summary": summary, "text": None},
+        }  # fmt: skip
+        suite.reports = [*(other for other in suite.reports if other["name"] != name), report]
 
     def report_check(
         self, commit: str, name: str, state: CheckState, *, description: str = "", log: str = ""
@@ -258,4 +282,5 @@ class GitHubWorld:
             suites = [suite for suite in self.state.suites if suite.commit == commit]
             suite = suites[0] if suites else self.add_suite(commit)
             conclusion = None if state == "pending" else state
-            self.state.logs[self.add_run(suite, name, conclusion, title=description)] = log
+            # A job has no description.
+            self.state.logs[self.add_run(suite, name, conclusion)] = log or description
