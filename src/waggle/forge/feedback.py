@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.forge.model import CiCheck, Review
+from waggle.forge.model import BOT_SUFFIX, CiCheck, Review
 from waggle.forge.pull_model import (
     BATCH_BRANCH,
     STATUS_NAME,
@@ -118,16 +118,6 @@ def build_ci_key(number: int, head: str, failing: Sequence[CiCheck]) -> str:
     return f"ci:{number}:{head}:{hashlib.sha256(names).hexdigest()[:16]}"
 
 
-def list_standing_reviews(reviews: Sequence[Review]) -> list[Review]:
-    """Return `reviews` without those that their author's later approval has settled."""
-    standing: list[Review] = []
-    for review in reviews:
-        if review.state == "approved" and not _asks(review):
-            standing = [item for item in standing if item.author != review.author or _asks(item)]
-        standing.append(review)
-    return standing
-
-
 def _asks(review: Review) -> bool:
     """Return whether `review` addresses waggle."""
     return any(map(has_command, (review.body, *(comment.body for comment in review.comments))))
@@ -184,7 +174,7 @@ def is_review_answered(
 
 
 def join_comments(observed: ObservedPull, settings: ForgeSettings) -> str:
-    """Return the comments that no approval has settled, newest first."""
+    """Return what the reviews and comments say, newest first."""
     return "\n\n".join(
         f"{format_location(comment.path, comment.line)}: {comment.text}".removeprefix(": ")
         for request in reversed(_list_review_requests(observed, settings))
@@ -203,9 +193,10 @@ def plan_feedback(
     earlier = [entry for entry in state.feedback if entry.pull == number]
     unsent, plan = _review_earlier_feedback(lane, observed, resets, state, settings)
     comments = [request for request in unsent if request.source == "review" and not request.redo]
-    is_requested = any(request.starts_revision for request in comments) or any(
+    joins_revision = len(observed.head.changes) == 1 and any(
         entry.source == "review" and entry.feedback_key in state.pending_keys for entry in earlier
     )
+    is_requested = joins_revision or any(request.starts_revision for request in comments)
     groups = [[request] for request in unsent if request not in comments]
     if is_requested and any(request.comments for request in comments):
         groups.append(comments)
@@ -214,7 +205,7 @@ def plan_feedback(
     elif comments and summarize_reviews(observed.reviews) != "approved":
         plan.notices.append(describe_unsent_comments(number))
     for group in groups:
-        entries = [entry for item in group for entry in _build_entries(item, observed, resets)]
+        entries = _build_entries(group, observed, resets)
         counted = [entry for entry in (*earlier, *plan.entries) if entry.resets == resets]
         last = max(reversed(group), key=lambda request: request.starts_revision)
         if reason := _explain_stop(last, entries, counted, settings):
@@ -278,9 +269,12 @@ def _list_requests(lane: Lane, observed: ObservedPull, settings: ForgeSettings) 
 
 def _list_review_requests(observed: ObservedPull, settings: ForgeSettings) -> list[_Request]:
     """Return a request for each review or comment that has something to say."""
-    bots = {login.lower().removesuffix("[bot]") for login in settings.trusted_reviewers}
+    bots = {login.lower() for login in settings.trusted_reviewers}
     requests = []
-    for review in list_standing_reviews(observed.reviews):
+    open_requests = list_open_requests(observed.reviews)
+    for review in observed.reviews:
+        if review.state == "changes_requested" and not (review in open_requests or _asks(review)):
+            continue  # its author has approved since
         comments = [
             FeedbackComment(
                 text=item.body,
@@ -293,7 +287,7 @@ def _list_review_requests(observed: ObservedPull, settings: ForgeSettings) -> li
             if item.body and not item.is_resolved
         ]
         # Bots such as Copilot never request changes, and also review when they have found nothing.
-        is_bot = review.author.lower().removesuffix("[bot]") in bots
+        is_bot = review.author.endswith(BOT_SUFFIX) or review.author.lower() in bots
         starts_revision = (
             review.state == "changes_requested" or _asks(review) or (is_bot and bool(comments))
         )
@@ -306,14 +300,18 @@ def _list_review_requests(observed: ObservedPull, settings: ForgeSettings) -> li
                     key=_build_review_key(observed.pull.number, review),
                     comments=tuple(comments),
                     starts_revision=starts_revision,
-                    blocks_merge=review.state == "changes_requested",
+                    blocks_merge=review in open_requests,
                 )
             )
     return requests
 
 
-def _build_entries(request: _Request, observed: ObservedPull, resets: int) -> list[ForgeFeedback]:
+def _build_entries(
+    group: Sequence[_Request], observed: ObservedPull, resets: int
+) -> list[ForgeFeedback]:
+    """Return the entries for `group`. A request that names no task goes where the others go."""
     head = observed.head
+    named = [change for request in group for change in _assign_request(request, observed)]
     return [
         ForgeFeedback(
             task=change.task,
@@ -327,7 +325,10 @@ def _build_entries(request: _Request, observed: ObservedPull, resets: int) -> li
             resets=resets,
             redo_on=change.candidate if request.redo else None,
         )
-        for change, comments in _assign_request(request, observed).items()
+        for request in group
+        for change, comments in (
+            _assign_request(request, observed) or dict.fromkeys(named, request.comments)
+        ).items()
         if not (request.redo and observed.pull.branch == BATCH_BRANCH)
     ]
 

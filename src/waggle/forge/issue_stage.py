@@ -291,7 +291,7 @@ class _IssueObserver:
             )
             for position, comment in enumerate(comments)
             if not find_marker(comment)
-            and self._round.can_write(comment.author)
+            and self._round.is_maintainer(comment.author)
             and (text := clean_text(comment.body))
         ]
         unread = tuple(

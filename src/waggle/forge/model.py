@@ -14,6 +14,8 @@ from waggle.forge.traits import ForgeTraits, load_traits
 from waggle.utils.model import Model
 
 CheckState: TypeAlias = Literal["pending", "success", "failure"]
+BOT_SUFFIX = "[bot]"
+"""Ends the login of an app."""
 
 
 class ForgeLocation(Model, frozen=True, kw_only=True):

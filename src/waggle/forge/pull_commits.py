@@ -149,14 +149,19 @@ class PullCommits:
     # --- building --------------------------------------------------------------------------------
 
     def list_changed_paths(self, candidate: str) -> frozenset[str]:
-        """Return the files that a candidate's author changed."""
-        return self._merge_cache.get_changed_paths(*self._get_published_change(candidate))
+        """Return the files that a candidate changes."""
+        queued = self._candidates[candidate]
+        return self.list_differing_paths(queued.base, queued.commit)
+
+    def list_differing_paths(self, first: str, second: str) -> frozenset[str]:
+        """Return the files that differ between two commits."""
+        return self._merge_cache.get_changed_paths(first, second)
 
     def list_revised_paths(self, old: str | None, new: str) -> set[str]:
         """Return the files that differ between two heads, apart from the target's changes."""
-        diff, is_known = self._merge_cache.get_changed_paths, self._space.objects.is_object_readable
+        diff = self.list_differing_paths
         paths = set(diff(self._find_fork_point(new), new))
-        if old and is_known(old):
+        if old and self._space.objects.is_object_readable(old):
             return (paths | diff(self._find_fork_point(old) or old, old)) & diff(old, new)
         return paths
 

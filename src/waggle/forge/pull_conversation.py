@@ -27,7 +27,7 @@ def read_conversation(round_: Round, observed: ObservedPull) -> ObservedPull:
             created_ms=comment.created_ms,
         )
         for comment in comments
-        if not find_marker(comment) and round_.can_write(comment.author)
+        if not find_marker(comment) and round_.is_maintainer(comment.author)
     ]
     scan = partial(round_.space.scan_for_secrets, place="feedback")
     official = sorted(

@@ -23,6 +23,9 @@ OUTDATED_STATUS = CommitStatus(
 WAITING_STATUS = CommitStatus(
     name=STATUS_NAME, state="pending", description="not yet tested with the latest commits"
 )
+UNTESTED_BATCH_STATUS = CommitStatus(
+    name=STATUS_NAME, state="pending", description="tested without the changes that others pushed"
+)
 
 
 def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: PullCommits) -> Lane:
@@ -42,7 +45,7 @@ def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: Pul
             notice = pull_notices.describe_empty_change(candidate.id, snapshot.target.name)
             withdrawal = f"{snapshot.target.name} needs no change for it"
             return replace(lane, withdrawal=withdrawal, notice=notice)
-        if ci_notice := _find_unapproved_ci_change(candidate, git):
+        if ci_notice := _find_unapproved_ci_change(candidate, lane, git):
             return replace(lane, notice=ci_notice)
         change = BranchChange(link.task, candidate.id)
         return replace(lane, offer=Offer(changes=(change,), is_draft=candidate.awaits_review))
@@ -59,8 +62,15 @@ def _explain_withdrawal(snapshot: Snapshot, task: str) -> str:
     return "its task was marked as done" if chosen == "" else ""
 
 
-def _find_unapproved_ci_change(candidate: QueuedCandidate, git: PullCommits) -> Notice | None:
-    paths = () if candidate.approved else filter_ci_paths(git.list_changed_paths(candidate.id))
+def _find_unapproved_ci_change(
+    candidate: QueuedCandidate, lane: Lane, git: PullCommits
+) -> Notice | None:
+    """Explain the changes to CI files that nobody has approved, or pushed to the branch."""
+    if candidate.approved and not (candidate.published_change and candidate.is_from_invited):
+        return None
+    paths = set(filter_ci_paths(git.list_changed_paths(candidate.id)))
+    if paths and lane.open_pull and lane.remote_head:
+        paths &= git.list_differing_paths(lane.remote_head.commit, candidate.commit)
     return pull_notices.describe_ci_change(candidate.id, paths) if paths else None
 
 
@@ -68,6 +78,7 @@ def _rank_candidates(snapshot: Snapshot, task: str) -> list[QueuedCandidate]:
     """Return the queue's candidate for `task`, then those that conflict with other changes there.
 
     One of the latter may still merge into the target, and people then choose between the changes.
+    One that others have broken stays too, so that it can be revised.
     """
     branch, candidates = snapshot.review_branch, snapshot.queue.candidates
     excluded = sorted(
@@ -77,7 +88,7 @@ def _rank_candidates(snapshot: Snapshot, task: str) -> list[QueuedCandidate]:
     chosen = (
         [candidates[branch.candidate_by_task[task]]] if task in branch.candidate_by_task else []
     )
-    return [*chosen, *(item for item in excluded if not item.breaks)]
+    return [*chosen, *(item for item in excluded if item.published_change or not item.breaks)]
 
 
 def _are_prerequisites_merged(snapshot: Snapshot, candidate: QueuedCandidate) -> bool:
@@ -103,7 +114,7 @@ def add_batch_offer(lane: Lane, snapshot: Snapshot, git: PullCommits, *, has_tes
     length = _count_passing_commits(snapshot) if has_tests else len(branch.commits)
     tested = [item.candidate for item in branch.commits[:length] if item.candidate]
     for index, candidate in enumerate(tested):
-        if notice := _find_unapproved_ci_change(candidates[candidate], git):
+        if notice := _find_unapproved_ci_change(candidates[candidate], lane, git):
             lane, tested = replace(lane, notice=notice), tested[:index]
             break
     current = lane.open_pull.head.changes if lane.open_pull else ()

@@ -277,9 +277,7 @@ def _plan_updates(
     if is_current:
         plan = feedback.plan_feedback(lane, observed, records[0].resets, state, settings)
         # Nobody knows yet whether the cause has ended while CI runs again or nothing is offered.
-        is_rerun = feedback.is_ci_running(observed.checks, settings) and all(
-            item.head == head.commit for item in before.values()
-        )
+        is_rerun = feedback.is_ci_running(observed.checks, settings)
         kept = needs_human if is_rerun or offer is None else ""
         needs_human = next(iter(plan.stops.values()), kept)
     for old, new in replaced:
@@ -289,7 +287,13 @@ def _plan_updates(
         )
     if needs_human and NEEDS_HUMAN_LABEL not in pull.labels:
         yield AddLabel(subject=subject, item=pull, label=NEEDS_HUMAN_LABEL)
-    records = [_update_stop(item, needs_human, pull, is_revised=bool(replaced)) for item in records]
+    # Neither a revision nor a push that CI has yet to see resets the rounds, or bots could keep
+    # waggle going for ever.
+    is_unseen = records[0].ci == "none" and any(
+        (entry.pull, entry.source) == (pull.number, "ci") for entry in state.feedback
+    )
+    may_reset = not (replaced or is_unseen)
+    records = [_update_stop(item, needs_human, pull, may_reset=may_reset) for item in records]
     # The record comes before the push, so that a push that keeps failing does not hide the state.
     yield from _plan_recording(lane, pull, records, _describe_recording(records[0]))
     if plan.entries:
@@ -313,13 +317,10 @@ def _plan_updates(
 
 
 def _update_stop(
-    record: ForgePull, needs_human: str, pull: PullRequest, *, is_revised: bool
+    record: ForgePull, needs_human: str, pull: PullRequest, *, may_reset: bool
 ) -> ForgePull:
-    """Return `record` with what is left to a person now.
-
-    waggle's own revision resets no rounds, or CI and a reviewing bot could keep it going for ever.
-    """
-    has_ended = record.needs_human and not needs_human and not is_revised
+    """Return `record` with what is left to a person now."""
+    has_ended = record.needs_human and not needs_human and may_reset
     is_waggles_label = bool(needs_human or record.needs_human or record.labeled)
     return replace(
         record,

@@ -41,6 +41,7 @@ from waggle.forge.repository_stage import split_pull_records
 from waggle.forge.round import Round
 from waggle.forge.untrusted_text import format_quote
 from waggle.merge.tree_merge import MergeConflict
+from waggle.state.branch import Blame
 from waggle.state.forge import list_feedback
 from waggle.state.forge_entries import COMMENT_CHARS_MAX, ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
@@ -52,6 +53,8 @@ from waggle.workqueue.integration.forge_state import (
 
 FAILING_LOGS_MAX = 3
 """The logs of at most this many failing checks are read."""
+_QUEUE_CHECK = "waggle's test run"
+"""Stands for the queue's tests among the checks, if others' changes make them fail."""
 _SEARCHED_FILE = "forge-landed-without-pull.json"
 """The tasks that landed another way, so that idle rounds do not keep searching for them."""
 
@@ -255,8 +258,8 @@ class _Observer:
         tested = (queued.base, queued.commit) if queued and queued.published_change else None
         if status and status.state == "success" and tested != lane.open_pull.head.shared:
             # The queue is about to learn of those changes, except in a batch.
-            without = replace(status, description="tested without the changes that others pushed")
-            status = without if lane.issue is None else pull_offers.WAITING_STATUS
+            is_batch = lane.issue is None
+            status = pull_offers.UNTESTED_BATCH_STATUS if is_batch else pull_offers.WAITING_STATUS
         states = [check.state for check in lane.open_pull.checks if check.name == STATUS_NAME]
         if self._has_tests and not lane.open_pull.head.is_own and "success" not in states:
             status = status or pull_offers.WAITING_STATUS
@@ -362,7 +365,8 @@ class _Observer:
             is_rewritten = (
                 lane.issue is not None and own == recorded and any(item.head for item in records)
             )
-            is_own = head.is_own and own == head.changes and not is_rewritten
+            is_shared = is_rewritten or any(item.shared for item in records)
+            is_own = head.is_own and own == head.changes and not is_shared
             head = replace(head, changes=own if is_own else own or recorded, is_own=is_own)
         return self._git.compare_with_target(head)
 
@@ -409,6 +413,8 @@ class _Observer:
         if not records and not head.changes:
             head = replace(head, changes=self._list_described_changes(lane, pull))
         checks = self._driver.list_checks(pull) if pull.head == head.commit else []
+        if self._find_shared_failure(head):
+            checks.append(CiCheck(name=_QUEUE_CHECK, state="failure"))
         observed = ObservedPull(
             pull=pull,
             head=head,
@@ -425,6 +431,14 @@ class _Observer:
         attempts = self._snapshot.queue.attempts
         is_answered = feedback.is_review_answered(observed, self._feedback, attempts)
         return replace(observed, is_review_answered=is_answered)
+
+    def _find_shared_failure(self, head: BranchHead) -> Blame | None:
+        """Return the failure of the queue's tests with what others have pushed to a branch."""
+        candidates = (self._snapshot.queue.candidates.get(item.candidate) for item in head.changes)
+        broken = (item for item in candidates if item and item.breaks)
+        return next(
+            (item.blame for item in broken if (item.base, item.commit) == head.shared), None
+        )
 
     def _add_ci_log(self, lane: Lane) -> Lane:
         """Read the log of a CI failure, but only if an agent could be sent it now."""
@@ -447,7 +461,8 @@ class _Observer:
     def _read_failure(self, observed: ObservedPull) -> str:
         """Return the part of the failing checks' logs that shows the failure."""
         failing = feedback.list_failing_checks(observed.checks, self._round.settings)
-        logs = []
+        blame = self._find_shared_failure(observed.head)
+        logs = [(_QUEUE_CHECK, "\n".join((*blame.failing, blame.output)))] if blame else []
         for check in [check for check in failing if check.log_id][:FAILING_LOGS_MAX]:
             try:
                 logs.append((check.name, self._driver.read_check_log(check)))

@@ -9,7 +9,7 @@ from hashlib import blake2b
 
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
-from waggle.forge.model import Comment
+from waggle.forge.model import BOT_SUFFIX, Comment
 from waggle.log.entry import Agent, Body
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import Draft, LocalSpace
@@ -140,6 +140,10 @@ class Round:
         if login not in self._write_access:
             self._write_access[login] = bool(login) and self.driver.can_write(login)
         return self._write_access[login]
+
+    def is_maintainer(self, login: str) -> bool:
+        """Return whether a user's comments count. Every workflow may post as waggle's own app."""
+        return not login.endswith(BOT_SUFFIX) and self.can_write(login)
 
     def is_own_comment(self, comment: Comment, key: str) -> bool:
         """Return whether `comment` is the one that some device posted for `key`."""

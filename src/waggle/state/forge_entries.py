@@ -19,6 +19,7 @@ CI_LOG_CHARS_MAX = 8000
 FEEDBACK_PER_REVISION_MAX = 64
 
 Number = Annotated[int, Meta(ge=1, le=2**53)]
+Resets = Annotated[int, Meta(ge=0, le=2**53)]
 Url = Annotated[str, Meta(max_length=URL_CHARS_MAX)]
 Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
 Path = Annotated[str, Meta(min_length=1, max_length=PATH_CHARS_MAX)]
@@ -98,7 +99,7 @@ class ForgePull(Body, frozen=True, kw_only=True, omit_defaults=True):
     """What waggle leaves to a person at present, or empty."""
     labeled: bool = False
     """Whether the label that says so has been seen, so that its absence means its removal."""
-    resets: int = 0
+    resets: Resets = 0
     """How often that has ended. Each time, the rounds are counted from zero."""
     taken_over: bool = False
     """Whether others have pushed to it or taken it over. Earlier versions then leave it alone."""
@@ -157,7 +158,7 @@ class ForgeFeedback(Body, frozen=True, kw_only=True, omit_defaults=True):
     comments: Annotated[tuple[FeedbackComment, ...], Meta(max_length=COMMENTS_MAX)] = ()
     log: Annotated[str, Meta(max_length=CI_LOG_CHARS_MAX)] = ""
     """The part of the failing checks' output that shows the failure."""
-    resets: int = 0
+    resets: Resets = 0
     """The `resets` of its pull request when it was sent."""
     redo_on: Id | None = None
     """The pull request's candidate, if `candidate` conflicts with what others have added to it."""

@@ -38,7 +38,10 @@ def check_comments(simulation: PullSimulation, observed: ObservedPull) -> None:
     for index, review in enumerate(observed.reviews):
         approvers = {item.author for item in observed.reviews[index:] if item.state == "approved"}
         is_command = review.body.startswith("/waggle")
-        if (review.author in approvers and not is_command) or is_sent(simulation, review.id):
+        is_withdrawn = (
+            review.state in {"approved", "changes_requested"} and review.author in approvers
+        )
+        if is_withdrawn or is_sent(simulation, review.id):
             continue
         if record.state == "closed":
             assert review.id in record.reason

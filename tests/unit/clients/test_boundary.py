@@ -22,6 +22,8 @@ EXEMPT = {
     "commands/shared_files/claude_memory.py",
     "commands/shared_files/share.py",
     "onboarding/claude_memory.py",
+    # GitHub's review bot has the name of its client.
+    "forge/drivers/github.py",
 }
 # Databases and protocols have cursors too.
 NAMES = "|".join(name.replace("-", "[-_]") for name in CLIENTS_BY_NAME if name != "cursor")

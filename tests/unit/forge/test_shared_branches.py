@@ -23,7 +23,9 @@ from tests.support.forge.world import OUTSIDER, REVIEWER
 
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_offers import WAITING_STATUS
+from waggle.state.branch import ResultBreaks
 from waggle.state.runs import RunEnd
+from waggle.workqueue.integration.model import GATE_VERSION
 
 
 @pytest.fixture
@@ -168,6 +170,7 @@ def test_comments_wait_for_a_request(device: Device, forge: MemoryForge) -> None
         settle(device)
     assert read_feedback(device) == []
     assert str(list_comments(forge, pull.number)).count("Comments alone") == 1
+    forge.submit_review(pull.number, "approved")
     forge.submit_review(pull.number, "approved", "/waggle round up", author="owner")
     settle(device)
     assert [
@@ -237,8 +240,86 @@ def test_reworded_commit_is_not_overwritten(device: Device, forge: MemoryForge) 
     run_git(device, "commit", "-q", "--amend", "--no-edit", "--trailer", "Ticket: 12")
     run_git(device, "push", "-qf", "origin", f"HEAD:{pull.branch}")
     theirs = run_git(device, "rev-parse", "HEAD")
-    forge.report_check(theirs, "unit", "failure")
+    for text in ("hello\n", "hello!\n"):
+        forge.report_check(get_only_pull(forge).head, "unit", "failure")
+        settle(device)
+        revise(device, issue, {"greeting.txt": text})
+        settle(device)
+        assert is_on_branch(forge, theirs)
+
+
+@pytest.mark.parametrize("starts_late", [True, False])
+def test_auto_fix_bot_gets_no_new_rounds(
+    world: World, forge: MemoryForge, *, starts_late: bool
+) -> None:
+    (device,) = create_devices(world, forge, forge.clone_url, ci_rounds=1)
+    issue, pull = offer_one_change(device)
+    forge.report_check(pull.head, "unit", "failure")
     settle(device)
     revise(device, issue, {"greeting.txt": "hello\n"})
     settle(device)
-    assert run_git(device, "log", "-1", "--format=%P", get_only_pull(forge).head) == theirs
+    forge.report_check(get_only_pull(forge).head, "unit", "failure")
+    settle(device)
+    head = forge.push_commit(pull.branch, "formatted", "yes\n")
+    if not starts_late:
+        forge.report_check(head, "unit", "pending")
+    settle(device)
+    forge.report_check(head, "unit", "failure")
+    settle(device)
+    assert (len(read_feedback(device)), get_only_pull(forge).labels) == (1, ("needs-human",))
+
+
+def test_teammates_change_to_ci_needs_no_approval(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    workflow = {".github/workflows/ci.yml": "on: push\n"}
+    forge.repository.commit(pull.branch, workflow)
+    forge.submit_review(pull.number, "changes_requested", "Say hello")
+    settle(device)
+    revise(device, issue, {**workflow, "greeting.txt": "hello\n"})
+    settle(device)
+    assert read_branch_file(device, pull.branch, "greeting.txt") == "hello"
+
+
+def test_batch_is_not_green_with_others_changes_and_loses_no_request(
+    world: World, forge: MemoryForge
+) -> None:
+    (device,) = create_devices(world, forge, forge.clone_url, mode="batch")
+    issues = {name: forge.create_issue(name) for name in ("a.txt", "b.txt")}
+    settle(device)
+    for name, issue in issues.items():
+        device.publish(issue, {name: "text\n"})
+    pass_branch_tests(device)
+    settle(device)
+    forge.push_commit("waggle/batch", "theirs", "theirs\n")
+    for text in ("/waggle round up", "/waggle I mean in a.txt"):
+        forge.comment_on_pull_request(get_only_pull(forge).number, text)
+        settle(device)
+    pull = get_only_pull(forge)
+    assert [check.state for check in forge.open_driver().list_checks(pull)] == ["pending"]
+    assert [entry.task for entry in read_feedback(device)] == [device.get_task(1).id] * 2
+    assert pull.labels == ()
+
+
+def test_teammates_breaking_commit_is_feedback_instead_of_a_rebase(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    theirs = forge.push_commit(pull.branch, "greeting.txt", "broken\n")
+    settle(device)
+    snapshot = device.open_round().take_snapshot()
+    blame = ResultBreaks(
+        candidate=snapshot.branch.candidates[0],
+        without=snapshot.trees[0],
+        tree=snapshot.trees[1],
+        failing=("test_greeting",),
+        gate=GATE_VERSION,
+        onto=snapshot.target.commit,
+    )
+    device.append(blame)
+    assert device.get_scheduled(issue).state == "waiting"
+    settle(device)
+    assert ["test_greeting" in entry.log for entry in read_feedback(device)] == [True]
+    revise(device, issue, {"greeting.txt": "fixed\n"})
+    settle(device)
+    assert is_on_branch(forge, theirs)
+    assert read_branch_file(device, pull.branch, "greeting.txt") == "fixed"

@@ -372,7 +372,10 @@ class GitHubDriver(HttpDriver):
         # `author_association` does not say: a member or a collaborator may only read.
         authors = {get_login(review.user) for review in reviews}
         admitted = {
-            login for login in authors if _is_listed(login, trusted) or self.can_write(login)
+            login
+            for login in authors
+            if _is_listed(login, trusted)
+            or (not login.endswith(graphql.BOT_SUFFIX) and self.can_write(login))
         }
         official = {review.id for review in reviews if get_login(review.user) in admitted}
         found = self._client.get_pages(f"{path}/comments", api.ReviewComment) if official else []

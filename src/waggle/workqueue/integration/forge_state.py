@@ -133,7 +133,7 @@ def _apply_pull_request(candidate: QueuedCandidate, pull: StoredPull) -> QueuedC
 def _include_shared_change(candidate: QueuedCandidate, pull: StoredPull) -> QueuedCandidate:
     """Return `candidate` with the contents of its open pull request."""
     body = pull.body
-    if body.candidate != candidate.id or pull.is_from_invited:
+    if body.candidate != candidate.id:
         return candidate
     if candidate.blame and candidate.blame.at < pull.changed_at:
         candidate = replace(candidate, blame=None)
@@ -145,6 +145,7 @@ def _include_shared_change(candidate: QueuedCandidate, pull: StoredPull) -> Queu
         commit=body.commit,
         published_change=(candidate.base, candidate.commit),
         promised_tests=None,
+        is_from_invited=candidate.is_from_invited or pull.is_from_invited,
     )
 
 

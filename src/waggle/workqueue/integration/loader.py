@@ -307,7 +307,12 @@ def _load_forge_records(db: sqlite3.Connection, trusted: Collection[str]) -> For
         return ForgeRecords()
     return ForgeRecords(
         links=links,
-        pulls=forge.list_pulls(db, trusted),
+        # Any other task could land without a pull request, so no record may change its contents.
+        pulls=[
+            pull
+            for pull in forge.list_pulls(db, trusted)
+            if pull.body.task in links or pull.body.commit is None
+        ],
         feedback=forge.list_feedback(db, trusted),
         revision_runs=forge.read_revision_runs(db, trusted),
     )

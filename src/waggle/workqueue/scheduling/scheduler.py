@@ -30,6 +30,7 @@ ATTEMPTS_MAX = 3
 """A task fails after this many failed attempts. Editing the task resets the count."""
 CLOSED_PULLS_MAX = 3
 """A task also fails once people have closed this many of its pull requests."""
+_BROKEN = "the tests fail with what others pushed to its pull request"
 CONFLICTS_PER_FAILURE = 2
 """This many passing candidates that cannot be merged count as one failed attempt."""
 KILLS_PER_FAILURE = 3
@@ -113,7 +114,15 @@ def compute_task_states(
         for task in queue_state.tasks.values()
     }
     states |= _compute_review_task_states(queue_state, accepted, branch)
-    states |= _compute_revision_states(queue_state, branch, states, attempts, now_ms)
+    # A rebase would start without the others' changes, so their failure is feedback instead.
+    broken = {
+        item.task: item.id
+        for item in map(queue_state.candidates.__getitem__, branch.excluded)
+        if item.breaks and item.published_change and item.task not in branch.candidate_by_task
+    }
+    states |= {task: ScheduledTask(task=task, state="waiting", reason=_BROKEN) for task in broken}
+    revisable = states | {task: replace(states[task], candidate=broken[task]) for task in broken}
+    states |= _compute_revision_states(queue_state, branch, revisable, attempts, now_ms)
     states |= {
         task: replace(item, state="stopped", reason=_STOPPED_REASON.format(shorten_id(task)))
         for task, item in states.items()
@@ -172,7 +181,7 @@ def _compute_revision_states(
     attempts: Mapping[str, Sequence[Attempt]],
     now_ms: int,
 ) -> dict[str, ScheduledTask]:
-    """Return the states of the tasks whose candidate is on the branch and awaits a revision."""
+    """Return the states of the tasks whose candidate awaits a revision."""
     revising = {}
     for scheduled in states.values() if queue_state.revisions else ():
         task = queue_state.tasks[scheduled.task]
