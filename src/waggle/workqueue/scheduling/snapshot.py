@@ -110,11 +110,13 @@ def take_snapshot(
     on_target = target.list_landed_candidates(
         repository, target_branch.commit, queue_state, recorded
     )
-    # An edit has no effect on what has landed.
+    # Neither an edit nor a push to a pull request has an effect on what has landed.
     landed = {
-        item: replace(queued, outdated_text="")
+        item: replace(queued, outdated_text="", base=base, commit=commit, published_change=None)
         for item in on_target
-        if (queued := queue_state.candidates.get(item)) and queued.is_outdated
+        if (queued := queue_state.candidates.get(item))
+        and (queued.is_outdated or queued.published_change)
+        for base, commit in [queued.published_change or (queued.base, queued.commit)]
     }
     queue_state = replace(queue_state, candidates={**queue_state.candidates, **landed})
     if any(candidate.blame for candidate in queue_state.candidates.values()):

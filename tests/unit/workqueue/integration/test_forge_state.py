@@ -72,3 +72,11 @@ def test_ci_files_are_recognized() -> None:
         ".forgejo/workflows/a.yaml", ".circleci/config.yml",
     ]  # fmt: skip
     assert set(filter_ci_paths([*paths, "README.md", ".github/CODEOWNERS"])) == set(paths)
+
+
+def test_contents_that_an_invited_worker_recorded_are_checked_like_its_own_work() -> None:
+    pull = build_pull("open")
+    body = replace(pull.body, base="fork", commit="theirs")
+    shared = apply_pull_requests(CANDIDATES, [replace(pull, body=body, is_from_invited=True)], {})
+    assert (shared["old"].commit, shared["old"].is_from_invited) == ("theirs", True)
+    assert shared["new"] == CANDIDATES["new"]
