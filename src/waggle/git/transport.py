@@ -297,7 +297,7 @@ class Transport:
         self, job: Job, remote: Remote, bytes_max: int, names: Sequence[str]
     ) -> RemoteProblem | None:
         args = (*FETCH_ARGS, "--", remote.location, *names)
-        status, _, stderr = run_remote_command(job, self._git, remote, args, bytes_max)
+        status, _, stderr = self._run_git(job, remote, args, bytes_max)
         failure = None if status == 0 else classify_remote_failure(stderr, status)
         if failure is None or failure.kind != "large":
             return failure
@@ -355,7 +355,7 @@ class Transport:
     def _push_refs(
         self, job: Job, remote: Remote, args: Sequence[str], wanted: Mapping[str, str]
     ) -> PushResult:
-        status, stdout, stderr = run_remote_command(job, self._git, remote, args)
+        status, stdout, stderr = self._run_git(job, remote, args)
         outcomes = {
             name: RefPushResult(oid=wanted[name], failure=failure)
             for name, failure in parse_push_porcelain(
@@ -381,17 +381,15 @@ class Transport:
         }
         if not blocking_names:
             return False
-        _, stdout, _ = run_remote_command(
-            job, self._git, remote, ("ls-remote", "--refs", "--", remote.location, *blocking_names)
+        _, stdout, _ = self._run_git(
+            job, remote, ("ls-remote", "--refs", "--", remote.location, *blocking_names)
         )
         rows = (row.partition("\t") for row in stdout.decode(errors="replace").split("\n"))
         remote_refs = {name: oid for oid, _, name in rows if name in blocking_names}
         leases = [f"--force-with-lease={name}:{oid}" for name, oid in remote_refs.items()]
         deletions = [f":{name}" for name in remote_refs]
         return bool(deletions) and (
-            run_remote_command(
-                job, self._git, remote, (*PUSH_ARGS, *leases, "--", remote.location, *deletions)
-            )[0]
+            self._run_git(job, remote, (*PUSH_ARGS, *leases, "--", remote.location, *deletions))[0]
             == 0
         )
 
@@ -408,9 +406,7 @@ class Transport:
         """Delete a probe ref (never a log) on the remote and return whether that succeeded."""
         with self._open_job() as job:
             return (
-                run_remote_command(
-                    job, self._git, remote, (*PUSH_ARGS, "--", remote.location, f":{name}")
-                ).status
+                self._run_git(job, remote, (*PUSH_ARGS, "--", remote.location, f":{name}")).status
                 == 0
             )
 
@@ -433,6 +429,11 @@ class Transport:
                 yield job
             finally:
                 self._jobs.discard(job)
+
+    def _run_git(
+        self, job: Job, remote: Remote, args: Sequence[str], file_bytes_max: int = 0
+    ) -> ProcessResult:
+        return run_remote_command(job, self._git, remote, args, file_bytes_max)
 
 
 REMOTE_JOBS = JobGroup()

@@ -121,7 +121,7 @@ OUTCOME = {
     "Issue 3": ("done", True, 0, [("open", ("needs-human",), 1)]),
     "Issue 4": ("done", False, 0, [("merged", (), 0)]),
     "Issue 5": ("dropped", False, 0, [("closed", (), 1)]),
-    "Issue 6": ("done", True, 0, [("open", (), 0)]),
+    "Issue 6": ("done", True, 0, [("open", (), 1)]),
     "Blocked": ("waiting", True, 1, []),
     "Blocker": ("ready", True, 0, []),
     "tasks": 7,
