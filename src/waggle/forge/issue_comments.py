@@ -176,10 +176,11 @@ def _describe_waiting(
     working = f"waits for the work on {format_truncated_list(awaited, AWAITED_SHOWN_MAX)}"
     reasons = (working if awaited else "", task.link.hold)
     reason = cycle or f"it {' and '.join(filter(None, reasons))}"
-    # Closed blockers stay in the key, so that no comment follows each one that is finished.
+    # Closed blockers stay in the key, so that no comment follows each one that is finished. The
+    # task is not in it, because a killed device may have added a second one for the issue.
     blockers = sorted(f"{link.repository}#{link.number}" for link in wanted.links)
     return Notice(
-        f"waiting:{task.link.task}:{bool(cycle)}:{','.join(blockers)}",
+        f"waiting:{task.link.generation}:{bool(cycle)}:{','.join(blockers)}",
         reason,
         f"waggle cannot offer a change for this issue yet, because {escape_markdown(reason)}. "
         "After that, it continues by itself.",

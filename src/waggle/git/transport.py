@@ -313,9 +313,8 @@ class Transport:
         self, job: Job, remote: Remote, ref_dirs: Sequence[str]
     ) -> dict[str, str] | RemoteProblem:
         patterns = [f"{ref_dir}*" for ref_dir in ref_dirs]
-        status, stdout, stderr = run_remote_command(
+        status, stdout, stderr = self._run_git(
             job,
-            self._git,
             remote,
             ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns),
         )
