@@ -11,7 +11,7 @@ import os
 import shlex
 import sys
 import threading
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from importlib.util import find_spec
 from ipaddress import ip_address
@@ -49,6 +49,8 @@ PEERS_MAX = 1000
 
 ZenohConfig = Mapping[str, object]
 """Zenoh's settings, as a map from configuration path to value."""
+CALLBACK_TIMEOUT_S = 5.0
+"""How long closing or exiting waits for a callback that is still running."""
 
 
 class LiveSettings(Struct, frozen=True, kw_only=True):
@@ -320,6 +322,8 @@ class ZenohSession:
         self._lock = threading.Lock()
         self._declared: list[Any] = []
         """The entities that must be undeclared, in the order of their declaration."""
+        self._callback_locks: list[threading.Lock] = []
+        """A lock for each callback of those entities, which is held until Zenoh has dropped it."""
         self._publishers: dict[MessageKey, zenoh.Publisher] = {}
         """The publisher for each topic in each joined space."""
         _session_pids.add(os.getpid())
@@ -349,14 +353,14 @@ class ZenohSession:
                 self._track_declaration(
                     self._zenoh.declare_subscriber(
                         build_wildcard_key(space, topic),
-                        Callback(self._on_sample, indirect=False),
+                        self._make_callback(self._on_sample),
                         allowed_origin=zenoh.Locality.REMOTE,
                     )
                 )
             self._track_declaration(
                 self._zenoh.declare_queryable(
                     request_key,
-                    Callback(self._on_query, indirect=False),
+                    self._make_callback(self._on_query),
                     allowed_origin=zenoh.Locality.REMOTE,
                 )
             )
@@ -366,7 +370,7 @@ class ZenohSession:
             self._track_declaration(
                 liveliness.declare_subscriber(
                     build_wildcard_key(space, TOPIC_PRESENCE),
-                    Callback(self._on_presence_token, indirect=False),
+                    self._make_callback(self._on_presence_token),
                     history=True,
                 )
             )
@@ -429,12 +433,19 @@ class ZenohSession:
         return list(responses)
 
     def undeclare_all(self) -> None:
-        """Undeclare all entities, so that no further callbacks run."""
+        """Undeclare all entities, and wait for the callbacks that are still running.
+
+        Before Python 3.14, one that runs while the interpreter shuts down aborts the process.
+        """
         with self._lock:
             declared, self._declared = self._declared, []
+            locks, self._callback_locks = self._callback_locks, []
         for entity in reversed(declared):
             with suppress(zenoh.ZError):  # closing the session has undeclared everything
                 entity.undeclare()
+        for lock in locks:
+            if not lock.acquire(timeout=CALLBACK_TIMEOUT_S):
+                break
 
     def close(self) -> None:
         """Undeclare, then close, since the reverse order can hang.
@@ -444,6 +455,14 @@ class ZenohSession:
         self.undeclare_all()
         with suppress(zenoh.ZError):  # Zenoh timed out on a link, but the session is closed anyway
             self._zenoh.close()  # type: ignore[no-untyped-call]
+
+    def _make_callback(self, function: Callable[[Any], None]) -> Callback[Any]:
+        lock = threading.Lock()
+        lock.acquire()
+        with self._lock:
+            self._callback_locks.append(lock)
+        # A built-in method keeps the GIL until it returns, unlike `Event.set`.
+        return Callback(function, drop=lock.release, indirect=False)
 
     def _track_declaration(self, entity: Any) -> None:  # noqa: ANN401 (what Zenoh declares has no common type)
         with self._lock:

@@ -453,11 +453,14 @@ def test_killed_or_suspended_peers_do_not_block_closing(
 
 
 EXIT_SCRIPT = (
-    "import sys, threading\n"
+    "import sys, threading, time\n"
     "from waggle.sync.peer import Peer\n"
     "from waggle.sync.zenoh import LiveSettings\n"
     "news = threading.Event()\n"
-    "peer = Peer(LiveSettings(meeting=sys.argv[1]), 'ab' * 16, '1' * 32, ['main'], news.set)\n"
+    "def wake():\n"
+    "    news.set()\n"
+    "    for _ in range(100): time.sleep(0.001)  # still running when the program exits\n"
+    "peer = Peer(LiveSettings(meeting=sys.argv[1]), 'ab' * 16, '1' * 32, ['main'], wake)\n"
     "peer.open()\n"
     "if sys.argv[2] == 'receive and exit': news.wait()\n"
     "if sys.argv[2] == 'close': peer.close(wait_s=0)\n"
