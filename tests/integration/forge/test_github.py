@@ -23,7 +23,7 @@ from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER
 
 from waggle.forge.drivers import github_graphql
 from waggle.forge.errors import ForgeError
-from waggle.forge.feedback import list_standing_reviews, summarize_reviews
+from waggle.forge.feedback import summarize_reviews
 from waggle.forge.model import CommitStatus, Issue, LabelEvent, PullRequest, ReviewComment
 
 pytestmark = needs_description
@@ -263,9 +263,8 @@ def test_stale_approval_loses_its_verdict_but_not_its_text(
         forge.server.inject(Fault(status=403, match="events"))
     reviews = forge.open_driver().list_reviews(pull)
     assert summarize_reviews(reviews) == "none"
-    *_, last = standing = list_standing_reviews(reviews)
-    assert [review.body for review in standing] == ["", "/waggle round up"]
-    assert [item.body for item in last.comments] == ["Rename"]
+    assert [review.body for review in reviews] == ["settled", "", "/waggle round up"]
+    assert [item.body for item in reviews[-1].comments] == ["Rename"]
 
 
 def test_dismissed_request_gives_way_to_the_reason(forge: GitHubWorld) -> None:
