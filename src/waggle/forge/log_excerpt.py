@@ -12,6 +12,7 @@ LINE_CHARS_MAX = 500
 """The length to which the caller shortens a line. Only that much of one is read and counted."""
 GAP = "[...]"
 _SUMMARY_LINES = 8
+_SUMMARY_LINE_CHARS_MAX = 160
 _ERRORS_MAX = 10
 _UNFILTERED_LINES = 100
 
@@ -60,7 +61,12 @@ def _rank_lines(lines: Sequence[str]) -> Iterator[int]:
         stop = ends[-1]  # the later steps only collect the remains
     yield from errors[-1:]
     for end in [*ends[:1], stop]:
-        yield from reversed(range(end)[-_SUMMARY_LINES:])
+        # Long lines would leave no room for the cause, but the last two usually are the verdict.
+        yield from (
+            index
+            for index in reversed(range(end)[-_SUMMARY_LINES:])
+            if index >= end - 2 or len(lines[index]) <= _SUMMARY_LINE_CHARS_MAX
+        )
     # The first errors are preferred, because they may have caused the others.
     useful = [index for index in range(stop) if not _PASSED.match(lines[index])]
     for pattern, radius in _SEARCHES:

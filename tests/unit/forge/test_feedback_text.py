@@ -91,6 +91,12 @@ def test_failure_is_found_in_the_middle_of_a_long_log(tool: str) -> None:
     assert GAP in first
 
 
+def test_long_last_lines_leave_room_for_the_failure() -> None:
+    failure = FAILURES["compiler"][0]
+    log = f"{failure}\n" + f"cc {'-Iinclude ' * 60}\n" * 20 + "make: *** [all] 1"
+    assert join_log_tails([("a", log)] * 3, scan).count(failure) == 3
+
+
 @pytest.mark.parametrize("runner", ENDINGS)
 def test_clean_up_is_left_out(runner: str) -> None:
     last, following = ENDINGS[runner]
