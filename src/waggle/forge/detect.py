@@ -80,8 +80,8 @@ def resolve_remote_url(
     argv = ["/bin/sh", "-c", f'{environ.get("GIT_SSH_COMMAND") or "ssh"} -G -- "$@"', "ssh", *alias]
     result = run_process(argv, cwd=os.sep, environ=environ, timeout_s=SSH_TIMEOUT_S)
     found = re.search(r"(?m)^hostname ([\w.-]+)$", result.stdout.decode(errors="replace"))
-    # A certificate is for the domain name, not for the IP address that ssh uses in its place.
-    if not found or ("." in remote.host and found[1].replace(".", "").isdecimal()):
+    # A certificate is for the domain name, not for the IP address or local name that ssh uses.
+    if not found or ("." in remote.host and re.fullmatch(r"[\d.]+|[^.]+", found[1])):
         return remote
     return parse_remote_url(f"ssh://{found[1]}/{quote('/'.join(remote.segments))}")
 
@@ -131,10 +131,12 @@ def detect_forge(
 
 
 def _find_kind_by_host(host: str) -> ForgeKind | None:
-    for kind, traits in _ALL_TRAITS.items():
-        if host in traits.hosts or host.endswith(traits.host_suffixes):
-            return kind
-    return None
+    kinds = (
+        kind
+        for kind, traits in _ALL_TRAITS.items()
+        if host in traits.hosts or host.endswith(traits.host_suffixes)
+    )
+    return next(kinds, None)
 
 
 def _list_prefixes(

@@ -114,6 +114,7 @@ def test_another_kind_of_server_is_not_taken_for_a_forge(reply: Reply, code: str
         ("ssh://git@github.com-me:22/o/r", "", "https://github.com"),
         ("git@github.com:o/r", "", "https://github.com"),
         ("git@lan.example.com:o/r", "", "https://lan.example.com"),
+        ("git@tunnel.example.com:o/r", "", "https://tunnel.example.com"),
         ("git@other.example.com:o/r", "", "https://other.example.com"),
         ("git@Work:o/r.git", "https://git.example.com", "https://git.example.com"),
         ("git@web.example.com:o/r", "https://web.example.com", "https://web.example.com"),
@@ -125,6 +126,7 @@ def test_an_ssh_alias_leads_to_its_host_which_gets_the_token(
     hosts = {
         "Work": "git.example.com", "github.com-me": "ssh.github.com", "github.com": "localhost",
         "lan.example.com": "192.0.2.1", "web.example.com": "ssh.example.com",
+        "tunnel.example.com": "localhost",
     }  # fmt: skip
     config = tmp_path / "config"
     config.write_text("".join(f"Host {alias}\nHostName {host}\n" for alias, host in hosts.items()))
