@@ -92,8 +92,9 @@ def has_old_evidence(space: LocalSpace, snapshot: Snapshot, body: str) -> bool:
 
 
 def _hash_evidence(findings: Findings) -> str:
-    lines = (line for pair in findings for line in describe_evidence(*pair))
-    return _hash_text(" ".join(sorted(lines)))
+    return _hash_text(
+        " ".join(sorted(line for pair in findings for line in describe_evidence(*pair)))
+    )
 
 
 def _hash_text(text: str) -> str:
@@ -107,29 +108,22 @@ def describe_offer(
     """Return the title and the text for `offer`, with whatever people have edited in `pull`."""
     snapshot = round_.take_snapshot()
     title = build_title(snapshot, offer)
-    text = build_text(round_.space, snapshot, offer, issue_by_task)
+    offered = [change.candidate for change in offer.changes]
+    findings = load_findings_by_risk(round_.space, snapshot.queue, offered)
+    parts = (
+        _describe_effects(offer, issue_by_task),
+        *_describe_changes(round_.space, snapshot.queue, findings),
+        _FEEDBACK_HINT,
+    )
+    state = f"<!-- waggle:state {_hash_text(title)} {_hash_evidence(findings)} -->"
+    marked = (f"<!-- waggle:part {_hash_text(part)} -->\n\n{part}" for part in parts if part)
+    text = wrap_text(offer, "\n\n".join([state, *marked]))
     if pull is None:
         return title, text
     # Earlier versions recorded no title, and always replaced that of the batch.
     old = _STATE.search(pull.body)
     is_own = old["title"] == _hash_text(pull.title) if old else pull.branch == BATCH_BRANCH
     return title if is_own else pull.title, replace_text(pull.body, text, issue_by_task.values())
-
-
-def build_text(
-    space: LocalSpace, snapshot: Snapshot, offer: Offer, issue_by_task: Mapping[str, int]
-) -> str:
-    """Return waggle's text for `offer`, with its markers."""
-    offered = [change.candidate for change in offer.changes]
-    findings = load_findings_by_risk(space, snapshot.queue, offered)
-    parts = (
-        _describe_effects(offer, issue_by_task),
-        *_describe_changes(space, snapshot.queue, findings),
-        _FEEDBACK_HINT,
-    )
-    hashes = f"{_hash_text(build_title(snapshot, offer))} {_hash_evidence(findings)}"
-    marked = (f"<!-- waggle:part {_hash_text(part)} -->\n\n{part}" for part in parts if part)
-    return wrap_text(offer, "\n\n".join([f"<!-- waggle:state {hashes} -->", *marked]))
 
 
 def replace_text(body: str, text: str, issues: Iterable[int] = ()) -> str:
@@ -200,5 +194,7 @@ def _explain_draft(candidate: QueuedCandidate, finding: RankingFinding) -> Itera
         )
     for rival, agent in list_choices(finding).items():
         if rival != candidate.id:
-            command = f"waggle approve {shorten_id(rival)}"
-            yield f"To take {escape_markdown(agent)}'s solution instead, run `{command}`."
+            yield (
+                f"To take {escape_markdown(agent)}'s solution instead, "
+                f"run `waggle approve {shorten_id(rival)}`."
+            )

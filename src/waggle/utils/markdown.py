@@ -8,8 +8,8 @@ from waggle.utils.text import sanitize_line
 
 _ZERO_WIDTH_SPACE = "&#8203;"
 _ENTITY_START = re.compile(r"&(?=#?\w{1,32};)")
-_INLINE_SYNTAX = re.compile(r"[\\`*\[\]~|$]|(?<![^\W_])_|_(?![^\W_])|#(?!\d)")
-"""Underscores within a word and references such as #12 have no effect on the layout."""
+_INLINE_SYNTAX = re.compile(r"[\\`*\[\]~|$]|(?<![^\W_])_|_(?![^\W_])|(?<!\S)#(?!\d)")
+"""`_` and `#` within a word, such as a URL, and references such as #12 do not affect the layout."""
 _BLOCK_START = re.compile(r"^(?:\d{1,9}(?=[.)](?: |$))|(?=[-+=/:]))")
 """Ends where a list marker, a heading's underline, a table rule or a slash command begins."""
 _MENTION = re.compile(r"(?<![A-Za-z0-9])@(?=[\w\\])")

@@ -36,6 +36,7 @@ def test_no_text_triggers_anything_or_reaches_what_follows(text: str) -> None:
     "text",
     [
         "Use `round_up()` for **all** *prices*, see #12.",
+        "See https://example.com/a#usage for C#.",  # a backslash would become part of the link
         "### Checks\n\n- [x] tests\n- [ ] docs\n\n1. first\n2. second\n\n   - nested",
         "```python\n@cache\ndef f(a):\n    return a[[0]] < 1  # <b>\n```",
         "| a | b |\n| --- | --- |\n| 1 | `x` |\n\n> quoted",
