@@ -9,6 +9,10 @@ waggle:
   image:
     name: registry.example.com/waggle-worker:latest
     entrypoint: [""]
+  stage: test # if your project lists its own stages, name one of them
+  needs: [] # start even if an earlier stage fails
+  inherit:
+    default: [tags] # the project's before_script would fail here, without a checkout
   parallel: 4
   timeout: 140m
   rules:

@@ -4,9 +4,10 @@
 #   export PROJECT_URL=... WAGGLE_INVITE=... ANTHROPIC_API_KEY=...
 #   sbatch slurm-array.sh --agent claude
 #
-# The nodes need waggle on PATH (`pipx install CHECKOUT`) and the right to push to PROJECT_URL. If
-# they deny user namespaces, run the job in a container and export WAGGLE_SANDBOX=container. To
-# work on issues, also export WAGGLE_FORGE_TOKEN.
+# The nodes need waggle on PATH (`pipx install CHECKOUT`) and the right to push to PROJECT_URL. Use
+# SSH for that, because the job does not read the credential helpers in your ~/.gitconfig. If the
+# nodes deny user namespaces, run the job in a container and export WAGGLE_SANDBOX=container. To
+# work on issues, also export WAGGLE_FORGE_TOKEN, which git does not get.
 #
 #SBATCH --job-name=waggle
 #SBATCH --array=1-12%4

@@ -148,6 +148,11 @@ def test_only_pipelines_that_ask_for_it_start_the_gitlab_job() -> None:
     assert '$RUN_WAGGLE != "true"' in guard["if"].split(" || ")
 
 
+def test_the_gitlab_job_does_not_depend_on_the_projects_other_jobs() -> None:
+    job = yaml.safe_load((EXAMPLES / "gitlab-ci.yml").read_text())["waggle"]
+    assert (job["needs"], job["inherit"]) == ([], {"default": ["tags"]})
+
+
 def run_with_stand_in(
     directory: Path, command: list[str | Path], body: str, **variables: str
 ) -> subprocess.CompletedProcess[str]:
