@@ -22,7 +22,7 @@ from waggle import system
 from waggle.commands.context import Context, Executable, RaceAccess
 from waggle.commands.operation import Tool, load_command
 from waggle.commands.race.broker_launcher import get_viewed_marker_path
-from waggle.errors import WaggleError
+from waggle.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.mcp.dispatch import Dispatcher, EventListener, ignore_event
@@ -263,9 +263,7 @@ class BrokerContext(Context):
             return self._execute_with_view_filter(operation, request, filtered=False)
         try:
             return self._execute_with_view_filter(operation, request, filtered=True)
-        except WaggleError as error:
-            if error.code not in {"not_found", "ambiguous"}:
-                raise
+        except (NotFoundError, AmbiguousError):
             # Give the same error for a hidden candidate and a missing one, so that ids cannot be
             # probed.
             raise _build_not_allowed_error(

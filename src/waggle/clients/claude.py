@@ -21,6 +21,7 @@ from waggle.clients.output.events import (
 from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.onboarding.jsonc import JsonEntry
+from waggle.utils.parsing import get_nested
 
 
 def parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
@@ -149,8 +150,7 @@ def _select_settings(path: str, document: object, root: str) -> object:
     """Leave out the client's state and the settings of other projects in `.claude.json`."""
     if not (path.endswith("/.claude.json") and isinstance(document, dict)):
         return document
-    projects = document.get("projects")
-    own = projects.get(root) if isinstance(projects, dict) else None
+    own = get_nested(document, "projects", root)
     return [
         {key: part.get(key) for key in ("mcpServers", "enabledMcpjsonServers")}
         for part in (document, own)

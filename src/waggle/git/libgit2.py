@@ -39,7 +39,7 @@ from waggle.git.subprocess_git import (
     TooLargeError,
     find_git_processes,
 )
-from waggle.utils.files import fsync_directory, fsync_paths
+from waggle.utils.files import fsync_directory, fsync_paths, read_first_bytes
 from waggle.utils.ids import is_hex
 
 if TYPE_CHECKING:
@@ -481,8 +481,7 @@ REF_FILE_PATTERN = re.compile(rb"([0-9a-f]{40})\n|ref: .*\n")
 def read_file_start(path: str) -> bytes:
     """Return the first 4 KiB of a file, or b"" if it does not exist."""
     try:
-        with open(path, "rb") as file:
-            return file.read(4096)
+        return read_first_bytes(path, 4096)
     except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
         return b""
 

@@ -26,7 +26,7 @@ from typing import IO, NoReturn
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError, wrap_unexpected_error
+from waggle.errors import BusyError, WaggleError, wrap_unexpected_error
 from waggle.ledger import effects
 from waggle.ledger.base import Ledger, to_not_run_error
 from waggle.ledger.effects import Effect
@@ -257,14 +257,12 @@ def _run_or_follow_attempt(
                 return _execute_attempt(
                     effect_dir, space.runtime.now_ms, effect, request, argv, environ, send_report
                 )
-        except WaggleError as error:
-            if error.code != "busy":
-                raise
-        # Another call on this device is running the effect, so share its outcome.
-        run = effect_dir.find_running_attempt_id()
-        if run is not None and run != followed_run:
-            followed_run = run
-            send_report(_RunnerReport(follow=effect_dir.get_path(run)))
+        except BusyError:
+            # Another call on this device is running the effect, so share its outcome.
+            run = effect_dir.find_running_attempt_id()
+            if run is not None and run != followed_run:
+                followed_run = run
+                send_report(_RunnerReport(follow=effect_dir.get_path(run)))
         time.sleep(next(intervals))
 
 

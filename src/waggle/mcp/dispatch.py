@@ -31,7 +31,7 @@ from waggle.mcp.tools import (
 )
 from waggle.space_handle import SpaceHandle
 from waggle.utils.clock import NAME_CHARS_MAX
-from waggle.utils.text import escape_invisible, replace_control_chars
+from waggle.utils.text import escape_invisible, replace_control_chars, truncate_text
 
 # --- arguments -----------------------------------------------------------------------------------
 # The argument type of a tool, built from its request type, and the parsing of client input.
@@ -275,10 +275,11 @@ class Dispatcher:
         context.explicit_agent, context.render_command = tool_request.acting, format_tool_call
         bind_stop_future(context, self.stopped)
         result = _clear_hidden_fields(context.execute(operation, tool_request.request), tool.hidden)
-        text = _truncate_text(
+        text = truncate_text(
             "\n".join(
                 escape_invisible(replace_control_chars(row)) for row in operation.show(result)
-            )
+            ),
+            TEXT_CHARS_MAX,
         )
         fields = _to_result_fields(result)
         # A write's result has no size limit, because an error would imply that the write failed.
@@ -387,12 +388,9 @@ def _clean_json_value(value: Any) -> Any:  # noqa: ANN401 - any JSON value
         return {name: _clean_json_value(item) for name, item in value.items() if item is not None}
     if isinstance(value, list | tuple):
         return [_clean_json_value(item) for item in value]
-    return _truncate_text(escape_invisible(value)) if isinstance(value, str) else value
-
-
-def _truncate_text(text: str, limit: int = TEXT_CHARS_MAX) -> str:
-    excess = len(text) - limit
-    return text if excess <= 0 else f"{text[:limit]}… ({excess} more characters)"
+    return (
+        truncate_text(escape_invisible(value), TEXT_CHARS_MAX) if isinstance(value, str) else value
+    )
 
 
 def _replace_options_with_arguments(text: str, tool: Tool) -> str:
@@ -412,7 +410,7 @@ def _build_error_result(error: WaggleError, tool: Tool | None = None) -> ToolRes
         _replace_options_with_arguments(text, tool) if tool else text
         for text in (error.message, error.next_step)
     )
-    fields["message"] = _truncate_text(message, ERROR_CHARS_MAX)
+    fields["message"] = truncate_text(message, ERROR_CHARS_MAX)
     fields["next"] = replace_commands_with_calls(next_step)
     text = f"{error.code}: {fields['message']}.{error.doubt}\n{fields['next']}"
     return ToolResult(fields={"error": fields}, text=text, error=error)

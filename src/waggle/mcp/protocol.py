@@ -20,6 +20,8 @@ from typing import TYPE_CHECKING, Any
 from waggle import __version__
 from waggle.commands.registry import LONG
 from waggle.mcp.limits import find_exceeded_limit
+from waggle.utils.parsing import get_nested, get_table
+from waggle.utils.process import start_daemon_thread
 
 if TYPE_CHECKING:
     from waggle.agents.events import Event
@@ -91,8 +93,7 @@ class _PendingRequest:
         self.method: str = message["method"]
         self.params: Message = message.get("params") or {}
         self.reply = reply
-        meta = self.params.get("_meta") if isinstance(self.params, dict) else None
-        self.meta: Message = meta if isinstance(meta, dict) else {}
+        self.meta: Message = get_table(self.params, "_meta")
         """The client's identity and its progress token, if any."""
         self.is_stateless = self.meta.get(f"{_META_PREFIX}protocolVersion") == NEWEST_VERSION
         token = self.meta.get("progressToken")
@@ -214,8 +215,7 @@ class Session:
             self._complete_request(request, {"error": error.error})
             return
         if request.progress_token is not None and self._keepalive_thread is None:
-            self._keepalive_thread = threading.Thread(target=self._send_keepalives, daemon=True)
-            self._keepalive_thread.start()
+            self._keepalive_thread = start_daemon_thread(self._send_keepalives)
         self._enqueue(lambda: self._run_store_request(request))
 
     def _answer_without_store(self, request: _PendingRequest) -> Message | None:
@@ -272,8 +272,7 @@ class Session:
             raise _ProtocolError(
                 INVALID_PARAMS, f"set {_META_PREFIX}clientCapabilities in `_meta` to an object"
             )
-        client = request.meta.get(f"{_META_PREFIX}clientInfo")
-        name = client.get("name") if isinstance(client, dict) else None
+        name = get_nested(request.meta, f"{_META_PREFIX}clientInfo", "name")
         handshake_name = "" if request.is_stateless else self._client
         request.client = name if isinstance(name, str) else handshake_name
 

@@ -15,7 +15,7 @@ from waggle.onboarding.managed_blocks import (
     UnsafeEditError,
 )
 from waggle.onboarding.skill import SECTION, SKILL
-from waggle.utils.files import open_atomic_write, translate_write_errors
+from waggle.utils.files import open_atomic_write, read_first_bytes, translate_write_errors
 from waggle.utils.model import Model
 
 # --- files ---------------------------------------------------------------------------------------
@@ -44,8 +44,7 @@ def read_text_file(path: str) -> str | None:
     Raise UnsafeEditError if it is too large or not UTF-8, and OSError if it is unreadable.
     """
     try:
-        with open(path, "rb") as file:
-            raw = file.read(FILE_BYTES_MAX + 1)
+        raw = read_first_bytes(path, FILE_BYTES_MAX + 1)
     except FileNotFoundError:
         return None
     if len(raw) > FILE_BYTES_MAX:

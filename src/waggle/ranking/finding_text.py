@@ -6,6 +6,7 @@ Nothing here is escaped, because each interface has its own way to do that.
 from __future__ import annotations
 
 from waggle.ranking.findings import RankingFinding, RivalFailure
+from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_test_name
 
 
@@ -18,11 +19,9 @@ def format_agreement(finding: RankingFinding) -> str:
 
 def group_failures_by_candidate(finding: RankingFinding) -> list[list[RivalFailure]]:
     """Return the failures of each candidate, in the order of `finding`. No group is empty."""
-    groups: dict[str, list[RivalFailure]] = {}
-    for failure in finding.failures:
-        if failure.test_candidate:  # The line says all that is known about an existing test.
-            groups.setdefault(failure.candidate, []).append(failure)
-    return list(groups.values())
+    # The line says all that is known about an existing test.
+    failures = (failure for failure in finding.failures if failure.test_candidate)
+    return list(group_by(failures, lambda failure: failure.candidate).values())
 
 
 def format_failure(failure: RivalFailure) -> str:

@@ -29,6 +29,7 @@ from waggle.ranking.support import (
 )
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
+from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_test_name, sanitize_line
 
 SortKey = int | tuple["SortKey", ...]
@@ -240,15 +241,6 @@ def _get_earliest_pass_sort_key(candidate: BallotCandidate) -> int:
 # --- weighted votes ------------------------------------------------------------------------------
 
 
-def _group_identical_candidates(
-    contenders: Sequence[BallotCandidate],
-) -> list[list[BallotCandidate]]:
-    groups: dict[str, list[BallotCandidate]] = {}
-    for candidate in contenders:
-        groups.setdefault(candidate.result, []).append(candidate)
-    return list(groups.values())
-
-
 def count_effective_authors(group: Sequence[BallotCandidate]) -> int:
     """Return the effective number of independent authors of identical candidates, times 2**16."""
     return sum(count_effective_family_voters(n) for _, n in count_authors_by_group(group).values())
@@ -261,7 +253,7 @@ def _score_by_agreement(
     similarity = _score_by_similarity(contenders, number, track_records)
     keys: dict[str, SortKey] = {}
     counts: dict[str, int] = {}
-    for group in _group_identical_candidates(contenders):
+    for group in group_by(contenders, lambda candidate: candidate.result).values():
         author_count = count_effective_authors(group)
         for candidate in group:
             keys[candidate.id] = (similarity.keys[candidate.id], author_count)
@@ -298,7 +290,7 @@ def _score_by_weighted_votes(
     keys: dict[str, SortKey] = {}
     competing_groups = {candidate.group.key: candidate.group for candidate in contenders}
     support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
-    for group in _group_identical_candidates(contenders):
+    for group in group_by(contenders, lambda candidate: candidate.result).values():
         pro, con = collect_groups_for_and_against(
             group, competing_groups, count_authors=count_authors
         )

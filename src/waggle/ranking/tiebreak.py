@@ -20,6 +20,7 @@ from waggle.log.entry import Body, Entry, Id
 from waggle.log.statements import SignedStatement
 from waggle.ranking.candidates import ShortText
 from waggle.ranking.checks import NEVER
+from waggle.utils.grouping import group_by
 from waggle.view.view import (
     Tables,
     build_name_id_sql,
@@ -95,9 +96,7 @@ def find_best_question(outcomes: Iterable[tuple[str, Mapping[str, str]]]) -> Que
     """
     questions: list[tuple[tuple[bool, int], Question]] = []
     for call, values in outcomes:
-        groups: dict[str, list[str]] = {}
-        for candidate, value in sorted(values.items()):
-            groups.setdefault(value, []).append(candidate)
+        groups = group_by(sorted(values), values.__getitem__)
         # Proportional to the chance that two agree. The lower it is, the more an answer decides.
         agreement = sum(len(members) ** 2 for members in groups.values())
         rank = any(value.startswith(FAILURE_PREFIXES) for value in groups), agreement

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.catalog.tools import TOOLS
+from waggle.utils.files import read_first_bytes
 
 SYSTEM_DIRS = frozenset(
     {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
@@ -119,8 +120,7 @@ def has_private_key(path: str) -> bool:
     """Return whether `path` is a file with a private key, as a client certificate may be."""
     if not os.path.isfile(path) or not os.access(path, os.R_OK):
         return False
-    with open(path, "rb") as file:
-        return b"PRIVATE KEY-----" in file.read(CERTIFICATE_BYTES_MAX)
+    return b"PRIVATE KEY-----" in read_first_bytes(path, CERTIFICATE_BYTES_MAX)
 
 
 def get_waggle_install_paths() -> list[str]:

@@ -17,6 +17,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox.file_trees import UNAVAILABLE, contains_any, translate_read_errors
 from waggle.sandbox.host_tools import is_within
 from waggle.sandbox.search_paths import list_absolute_paths
+from waggle.utils.files import read_first_bytes
 
 SCRIPT_BYTES_MAX = 256 * 1024
 """How much of a script that a test command runs is searched for the way it starts Python."""
@@ -83,8 +84,7 @@ def read_command_scripts(command: str, tree: str) -> dict[str, str]:
 
 def _read_script(path: str) -> str:
     try:
-        with open(path, "rb") as file:
-            return os.fsdecode(file.read(SCRIPT_BYTES_MAX))
+        return os.fsdecode(read_first_bytes(path, SCRIPT_BYTES_MAX))
     except UNAVAILABLE:  # the tests could not read it either
         return ""
 

@@ -18,6 +18,7 @@ import weakref
 from collections.abc import Iterator
 from typing import IO
 
+from waggle.utils.files import try_lock
 from waggle.utils.process import watch_exit
 from waggle.worktree.run_dirs import remove_run_dir
 
@@ -111,15 +112,13 @@ def _close(directory: str, lock: int, pipe: IO[bytes]) -> None:
 
 def _remove_abandoned_dirs(runs_dir: str) -> None:
     """Remove the directories whose owner and remover were both killed."""
-    import fcntl  # Windows has none, and must still be able to import this module
-
     for name in os.listdir(runs_dir):
         if name.startswith(_DIR_PREFIX):
-            with contextlib.suppress(OSError):  # it is in use, gone or another user's
+            with contextlib.suppress(OSError):  # it is gone or another user's
                 descriptor = os.open(os.path.join(runs_dir, name), os.O_RDONLY)
                 try:
-                    fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    if os.listdir(descriptor):  # an empty one may be about to be locked
+                    # An empty one may be about to be locked.
+                    if try_lock(descriptor) and os.listdir(descriptor):
                         remove_run_dir(os.path.join(runs_dir, name))
                 finally:
                     os.close(descriptor)

@@ -21,6 +21,7 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Body, Entry, Id
 from waggle.state.task_entries import SupersededIds
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.grouping import group_by
 from waggle.view.view import Tables, encode_json_array
 
 LEASE_S_MAX = 30 * 24 * 3600
@@ -195,10 +196,8 @@ def read_winning_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]
 
 def group_active_claims_by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
     """Return the active claims of every claimed task, the winner first."""
-    claims_by_task: dict[str, list[Claim]] = {}
-    for claim in _select_claims(db, f"{_ACTIVE} ORDER BY at, by, id", now_ms):
-        claims_by_task.setdefault(claim.task, []).append(claim)
-    return claims_by_task
+    active = _select_claims(db, f"{_ACTIVE} ORDER BY at, by, id", now_ms)
+    return group_by(active, lambda claim: claim.task)
 
 
 def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: int) -> set[str]:

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from waggle.errors import WaggleError
+from waggle.errors import BusyError, WaggleError
 from waggle.utils.files import read_file, write_private_file
 from waggle.utils.sqlite import hold_lock
 
@@ -95,9 +95,7 @@ def hold_daemon_lock(store_dir: str) -> Iterator[None]:
     with ExitStack() as stack:
         try:
             stack.enter_context(hold_lock(store_dir, "node", DAEMON_LOCK_WAIT_MS))
-        except WaggleError as error:
-            if error.code != "busy":
-                raise
+        except BusyError as error:
             raise _make_daemon_running_error(store_dir, path) from error
         write_private_file(path, str(os.getpid()))
         try:

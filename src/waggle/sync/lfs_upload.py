@@ -13,7 +13,7 @@ from waggle.git.subprocess_git import MissingObjectError
 from waggle.ranking import candidates
 from waggle.space import LocalSpace
 from waggle.store.unpushed import list_withheld_commits
-from waggle.utils.files import read_cache_file, read_file, write_cache_file
+from waggle.utils.files import read_cache_file, read_file, read_first_bytes, write_cache_file
 from waggle.utils.model import Model
 
 SCANNED_BYTES_MAX = 1024 * 1024
@@ -97,8 +97,7 @@ def _upload_to_remote(
 
 
 def _may_contain_secret(space: LocalSpace, path: str) -> bool:
-    with open(path, "rb") as file:
-        data = file.read(SCANNED_BYTES_MAX + 1)
+    data = read_first_bytes(path, SCANNED_BYTES_MAX + 1)
     is_small_text = len(data) <= SCANNED_BYTES_MAX and b"\0" not in data
     return is_small_text and bool(
         space.scan_for_secrets(data.decode(errors="replace"), place="LFS")

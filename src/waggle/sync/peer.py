@@ -37,6 +37,7 @@ from waggle.sync.zenoh import (
     validate_settings,
 )
 from waggle.utils.ids import is_replica_id
+from waggle.utils.process import start_daemon_thread
 
 T = TypeVar("T")
 SENDERS_MAX = 256
@@ -281,8 +282,7 @@ class Peer:
             sessions, self._sessions = self._sessions, []
             endpoints, self._local_endpoints = self._local_endpoints, None
         atexit.unregister(self._unregister_callbacks_at_exit)
-        close_thread = threading.Thread(target=_close_sessions, args=(sessions,), daemon=True)
-        close_thread.start()
+        close_thread = start_daemon_thread(_close_sessions, sessions)
         close_thread.join(wait_s)
         if close_thread.is_alive():
             # The thread must not return from Zenoh during interpreter shutdown. Before Python 3.14,

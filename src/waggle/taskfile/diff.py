@@ -29,6 +29,7 @@ from waggle.taskfile.line import (
 from waggle.taskfile.markdown import Item, normalize_markdown
 from waggle.taskfile.ordering import sort_topologically
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
+from waggle.utils.grouping import group_by
 
 _UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
 ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
@@ -201,10 +202,8 @@ class _Comparison:
 
     def match_unnumbered_lines(self) -> None:
         """Match lines that lost their numbers to tasks by title."""
-        missing: dict[str, list[RenderedLine]] = {}
-        for seq, row in self.rows.items():
-            if seq not in self.matched:
-                missing.setdefault(normalize_markdown(row.line.title), []).append(row)
+        unmatched = (row for seq, row in self.rows.items() if seq not in self.matched)
+        missing = group_by(unmatched, lambda row: normalize_markdown(row.line.title))
         adds, self.adds = self.adds, []
         for new_line in adds:
             same_title = (

@@ -14,7 +14,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.taskfile.encoding import decode_task_file
 from waggle.taskfile.limits import FILE_BYTES_MAX
-from waggle.utils.files import open_atomic_write
+from waggle.utils.files import open_atomic_write, read_first_bytes
 from waggle.utils.text import GENERATED_MARKER
 
 DIGEST_CHARS = 16
@@ -108,8 +108,7 @@ def _find_header(text: str) -> re.Match[str] | None:
 def read_limited_bytes(path: str) -> bytes | None:
     """Return a file's content, or None if it is missing; raise `limit` or `environment`."""
     try:
-        with open(path, "rb") as file:
-            data = file.read(FILE_BYTES_MAX + 1)
+        data = read_first_bytes(path, FILE_BYTES_MAX + 1)
     except FileNotFoundError:
         return None
     except OSError as error:

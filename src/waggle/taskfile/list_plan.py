@@ -29,6 +29,7 @@ from waggle.taskfile.history import ImportedTask, TaskValues
 from waggle.taskfile.matching import digest_text, match_items, shorten_title
 from waggle.taskfile.ordering import Ordering, index_references, is_finished, order_tasks
 from waggle.taskfile.writer import NOTES_SEPARATOR, ImportOutcome, PlannedChange
+from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_truncated_list
 
 _STATES: dict[Status, State] = {"done": "done", "cancelled": "dropped", "deferred": "dropped"}
@@ -168,9 +169,7 @@ def _apply_statuses(items: Sequence[SourceTask], statuses: Mapping[str, State]) 
 
 def _drop_orphaned_subtasks(items: Sequence[SourceTask]) -> list[str]:
     """Pass a cancelled or deferred status on to unfinished sub-tasks; return their references."""
-    children: dict[str, list[SourceTask]] = {}
-    for item in items:
-        children.setdefault(item.parent, []).append(item)
+    children = group_by(items, lambda item: item.parent)
     parents = [item for item in items if item.status in {"cancelled", "deferred"}]
     dropped = []
     while parents:

@@ -36,6 +36,7 @@ from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
 from waggle.taskfile.rows import build_content_and_snapshot, build_task_row
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
+from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
 
 HEADER_HINT = (
@@ -178,10 +179,9 @@ def _reconstruct_snapshot(
     Tasks are matched by number and title. New lines and ticked checkboxes are certainly edits.
     Missing lines are not, because what they were is unknown.
     """
-    tasks_by_seq: dict[str, list[Task]] = {}
     db = space.refresh_view()
-    for task in (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db)):
-        tasks_by_seq.setdefault(str(task.seq), []).append(task)
+    all_tasks = (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db))
+    tasks_by_seq = group_by(all_tasks, lambda task: str(task.seq))
     rows: dict[str, RenderedLine] = {}
     for entry in parsed.entries:
         try:

@@ -9,7 +9,15 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from waggle.errors import WaggleError
+from waggle.errors import (
+    AmbiguousError,
+    HeldError,
+    InvalidError,
+    LimitError,
+    NotAllowedError,
+    NotFoundError,
+    WaggleError,
+)
 from waggle.log.entry import Agent, Body
 from waggle.log.line import validate_name
 from waggle.space import Draft, LocalSpace
@@ -19,7 +27,7 @@ from waggle.store.journal import Written
 from waggle.taskfile.formats.model import Omission
 from waggle.utils.model import Model
 
-LINE_ERROR_CODES = frozenset({"invalid", "limit", "held", "not_found", "ambiguous", "not_allowed"})
+LINE_ERRORS = (InvalidError, LimitError, HeldError, NotFoundError, AmbiguousError, NotAllowedError)
 """Errors that affect only one line."""
 NOTES_SEPARATOR = "\n\nBelow it in the list stands:\n\n"
 """Separates a task's title from its notes in the prompt. Stored prompts are matched on it."""
@@ -90,9 +98,7 @@ class EntryWriter:
             batch = drafts[start : start + BATCH_SIZE]
             try:
                 written = self.space.append_all(batch, self.agent)
-            except WaggleError as error:
-                if error.code not in LINE_ERROR_CODES:
-                    raise
+            except LINE_ERRORS as error:
                 if len(batch) == 1:
                     results.append(error)
                 else:
@@ -129,7 +135,5 @@ def catch_line_errors(refused: list[Omission], line: int, text: str) -> Iterator
     """Record an error that affects only one line in `refused`."""
     try:
         yield
-    except WaggleError as error:
-        if error.code not in LINE_ERROR_CODES:
-            raise
+    except LINE_ERRORS as error:
         refused.append(Omission(line, text, error.message))

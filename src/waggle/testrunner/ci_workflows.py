@@ -14,9 +14,9 @@ from typing import Any
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.servers import is_address_variable
-from waggle.utils.parsing import parse_yaml
+from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 FILES_MAX = 50
 ITEMS_MAX = 200
@@ -78,11 +78,6 @@ def read_yaml(project: Project, file: str) -> dict[str, Any] | None:
         return None
 
 
-def as_dict(value: object) -> dict[str, Any]:
-    """Return `value` if it is a mapping, or else an empty one."""
-    return value if isinstance(value, dict) else {}
-
-
 def as_list(value: object) -> list[Any]:
     """Return the first items of a list. Any other value counts as its only item."""
     return value[:ITEMS_MAX] if isinstance(value, list) else [value] if value else []
@@ -95,7 +90,7 @@ def get_text(table: object, *keys: str) -> str:
 
 
 def _merge_variables(*tables: object) -> dict[str, str]:
-    items = (item for table in tables for item in islice(as_dict(table).items(), ITEMS_MAX))
+    items = (item for table in tables for item in islice(get_table(table).items(), ITEMS_MAX))
     return {name: value for name, value in items if isinstance(value, str)}
 
 
@@ -110,14 +105,14 @@ def _format_variables(*tables: object, has_services: bool) -> str:
 
 
 def _runs_for_changes(trigger: object) -> bool:
-    events = {name for name in as_dict(trigger) or as_list(trigger) if isinstance(name, str)}
-    if as_dict(get_nested(trigger, "push")).keys() == {"tags"}:
+    events = {name for name in get_table(trigger) or as_list(trigger) if isinstance(name, str)}
+    if get_table(trigger, "push").keys() == {"tags"}:
         events.remove("push")
     return bool(events & _CHANGE_EVENTS)
 
 
 def _list_workflow_jobs(file: str, workflow: dict[str, Any]) -> Iterator[CiJob]:
-    for name, job in islice(as_dict(workflow.get("jobs")).items(), ITEMS_MAX):
+    for name, job in islice(get_table(workflow, "jobs").items(), ITEMS_MAX):
         is_optional = get_text(job, "continue-on-error") == "true"
         if is_optional or re.match("windows|macos", get_text(job, "runs-on")):
             continue
@@ -132,7 +127,7 @@ def _list_workflow_jobs(file: str, workflow: dict[str, Any]) -> Iterator[CiJob]:
                 "environment": get_nested(table, "env"),
                 "ports": get_nested(table, "ports"),
             }
-            for key, table in islice((as_dict(declared) or {"": declared}).items(), ITEMS_MAX)
+            for key, table in islice((get_table(declared) or {"": declared}).items(), ITEMS_MAX)
             if table
         }
         envs = (
@@ -169,7 +164,7 @@ def _list_gitlab_jobs(project: Project, document: dict[str, Any]) -> Iterator[Ci
         included = read_yaml(project, file)
         yield from [CiJob(file=file, is_unreadable=True)] if included is None else ()
         document = (included or {}) | document
-    defaults = {key: document.get(key) for key in ("before_script", "services")} | as_dict(
+    defaults = {key: document.get(key) for key in ("before_script", "services")} | get_table(
         document.get("default")
     )
     for name, table in islice(document.items(), ITEMS_MAX):
@@ -201,10 +196,10 @@ def _list_gitlab_jobs(project: Project, document: dict[str, Any]) -> Iterator[Ci
 def resolve_inheritance(document: dict[str, Any], table: object) -> dict[str, Any]:
     """Return a table with what it inherits through GitLab's `extends` and YAML's merge key."""
     job: dict[str, Any] = {}
-    tables = [as_dict(table)]
+    tables = [get_table(table)]
     for current in islice(tables, EXTENDS_MAX):  # the list grows during the loop
         job = current | job
         names = (name for name in as_list(current.get("extends")) if isinstance(name, str))
         parents = [*as_list(current.get("<<")), *reversed(list(map(document.get, names)))]
-        tables += map(as_dict, parents)
+        tables += map(get_table, parents)
     return job

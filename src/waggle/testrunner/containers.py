@@ -15,7 +15,6 @@ from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.ci_workflows import (
     ITEMS_MAX,
     CiJob,
-    as_dict,
     as_list,
     find_files,
     get_text,
@@ -24,6 +23,7 @@ from waggle.testrunner.ci_workflows import (
 )
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
+from waggle.utils.parsing import get_table
 
 CONTAINERS_MAX = 30
 """Maximum number of containers in the compose files, and in one job."""
@@ -72,7 +72,7 @@ def read_compose_containers(project: Project, variables: Mapping[str, str]) -> I
     )
     definitions: dict[str, list[tuple[str, dict[str, Any]]]] = {}
     for file in files:
-        services = as_dict(as_dict(read_yaml(project, file)).get("services"))
+        services = get_table(read_yaml(project, file), "services")
         for name, table in islice(services.items(), CONTAINERS_MAX):
             definitions.setdefault(name, []).append((file, resolve_inheritance({}, table)))
     for name, found in islice(definitions.items(), CONTAINERS_MAX):

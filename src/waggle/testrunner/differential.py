@@ -29,6 +29,7 @@ from waggle.testrunner.ecosystems.calls import (
     parse_probe_output,
 )
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.files import read_first_bytes
 from waggle.utils.text import format_count
 from waggle.worktree import run_dirs
 from waggle.worktree.commits import SUBMODULE, list_file_changes
@@ -276,8 +277,7 @@ async def _run_calls_in_worktree(
         command = await runner.prepare_test_command(env, worktree, command)
         async with shared_ports.take_turn(env.sandbox):
             await runner.run_in_sandbox(env, worktree, command, log, limit_s)
-        with open(log, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
-            return file.read(READ_BYTES_MAX).decode(errors="replace")
+        return read_first_bytes(log, READ_BYTES_MAX).decode(errors="replace")
 
     values: dict[int, str] = {}
     started, error = False, ""

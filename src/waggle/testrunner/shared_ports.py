@@ -22,7 +22,7 @@ from waggle.errors import WaggleError
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.strays import PID_FILE_VARIABLE
 from waggle.utils.debug import log_debug
-from waggle.utils.files import translate_write_errors
+from waggle.utils.files import translate_write_errors, try_lock
 
 T = TypeVar("T")
 
@@ -51,23 +51,13 @@ async def take_turn(sandbox: Sandbox) -> AsyncIterator[None]:
         os.makedirs(sandbox.runs_dir, exist_ok=True)
         descriptor = os.open(sandbox.runs_dir, os.O_RDONLY)  # the directory itself is the lock
     try:
-        if not _try_lock(descriptor):
+        if not try_lock(descriptor):
             log_debug("tests", "waiting for another test run to finish, because they share ports")
-            while not _try_lock(descriptor):  # noqa: ASYNC110 - a blocking wait cannot be canceled
+            while not try_lock(descriptor):  # noqa: ASYNC110 - a blocking wait cannot be canceled
                 await asyncio.sleep(_POLL_INTERVAL_S)
         yield
     finally:
         os.close(descriptor)
-
-
-def _try_lock(descriptor: int) -> bool:
-    import fcntl  # Windows has none, and must still be able to import this module
-
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:  # another run has the turn
-        return False
-    return True
 
 
 async def run_without_collisions(

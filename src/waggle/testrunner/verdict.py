@@ -39,8 +39,8 @@ from waggle.testrunner.suite_run import (
     format_command_as_test_name,
 )
 from waggle.testrunner.unrun_tests import list_unrun_edits
-from waggle.utils.text import format_count, format_test_names, format_truncated_list
-from waggle.worktree.commits import to_display_path
+from waggle.utils.text import format_count, format_test_names
+from waggle.worktree.commits import format_paths, to_display_path
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
 """Which code runs with which tests:
@@ -243,7 +243,9 @@ def _fail_if_only_stray_files(evidence: Evidence) -> Verdict | None:
         return None  # it needs review instead
     if find_fixed_tests(_get_run(evidence, "base"), _get_run(evidence, "own")):
         return None  # the tests need them, whatever their names suggest
-    return _make_verdict("failed", f"adds only stray files: {_format_paths(leftovers)}")
+    return _make_verdict(
+        "failed", f"adds only stray files: {format_paths(leftovers, NAMES_IN_REASON)}"
+    )
 
 
 def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
@@ -370,7 +372,7 @@ def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
 def _flag_scratch_files(evidence: Evidence) -> Verdict | None:
     if paths := [path for path, kind in evidence.stray_files.items() if kind == "scratch"]:
         return _make_needs_review_verdict(
-            f"adds what looks like backups or scratch files: {_format_paths(paths)}"
+            f"adds what looks like backups or scratch files: {format_paths(paths, NAMES_IN_REASON)}"
         )
     return None
 
@@ -497,10 +499,6 @@ def _limit_names(names: Iterable[str], *, sort: bool = True) -> tuple[str, ...]:
 
 def _format_names(names: Collection[str]) -> str:
     return format_test_names(sorted(names), NAMES_IN_REASON)
-
-
-def _format_paths(paths: Iterable[str]) -> str:
-    return format_truncated_list(list(map(to_display_path, paths)), NAMES_IN_REASON)
 
 
 def format_failing(names: Collection[str]) -> str:

@@ -4,6 +4,7 @@ clock         the hybrid logical clock, and the size limits of the log
 debug         the debug log, which costs nothing while it is off
 files         atomic and durable writes, cache files
 globs         glob matching for repository paths
+grouping      grouping values by a key
 ids           entry ids, replica ids and the hash chain
 keep_awake    preventing sleep during unattended work
 local_time    local times of day, across daylight-saving changes

@@ -24,6 +24,12 @@ def read_file(path: str) -> bytes:
         return file.read()
 
 
+def read_first_bytes(path: str, count: int) -> bytes:
+    """Return the first `count` bytes of `path`, or all of a shorter file."""
+    with open(path, "rb") as file:
+        return file.read(count)
+
+
 def write_file(path: str, data: bytes) -> None:
     """Write `data` to `path`, neither atomically nor durably."""
     with open(path, "wb") as file:
@@ -193,3 +199,14 @@ def iter_parent_dirs(path: str) -> Iterator[str]:
     """Yield the parent directories of the relative `path`, nearest first."""
     while path := os.path.dirname(path):
         yield path
+
+
+def try_lock(fd: int) -> bool:
+    """Lock an open file or directory until it is closed. Return False if it is already locked."""
+    import fcntl  # Windows has none, and must still be able to import this module
+
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:  # another descriptor holds the lock
+        return False
+    return True

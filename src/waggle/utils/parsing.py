@@ -159,3 +159,16 @@ def parse_nested(parse: Callable[[Any], Any], text: str | bytes) -> Any:  # noqa
         if not level:
             return document
     raise InputLimitError(_NESTED_TOO_DEEPLY)
+
+
+def get_nested(data: object, *keys: str) -> object:
+    """Return the value at `keys` in nested dicts, or None if it is missing."""
+    for key in keys:
+        data = data.get(key) if isinstance(data, dict) else None
+    return data
+
+
+def get_table(data: object, *keys: str) -> dict[str, Any]:
+    """Return the dict at `keys` in nested dicts, or an empty one if there is none."""
+    value = get_nested(data, *keys)
+    return value if isinstance(value, dict) else {}

@@ -85,7 +85,7 @@ def watch_exit(process: Popen[bytes]) -> Event:
         process.wait()
         exited.set()
 
-    _start_daemon_thread(reap)
+    start_daemon_thread(reap)
     return exited
 
 
@@ -241,7 +241,7 @@ class JobGroup:
         self._suspensions.add(token)
         try:
             for job in self._jobs.copy():
-                _start_daemon_thread(job.stop)  # it waits for the process to exit
+                start_daemon_thread(job.stop)  # it waits for the process to exit
             yield
         finally:
             self._suspensions.discard(token)
@@ -281,7 +281,7 @@ class _StreamReader:
         self.overflowed = False
         self.limit = limit
         self._stop_at_limit = stop_at_limit
-        self.thread = _start_daemon_thread(self._read, stream)
+        self.thread = start_daemon_thread(self._read, stream)
 
     def _read(self, stream: IO[bytes]) -> None:
         """Read until EOF or overflow. A process that keeps writing after that gets SIGPIPE."""
@@ -294,7 +294,7 @@ class _StreamReader:
                 del self.data[: -self.limit]
 
 
-def _start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
+def start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
     """Run `target` in a thread that does not prevent the process from exiting."""
     from threading import Thread
 
@@ -320,7 +320,7 @@ def start_once_file_exists(
                 return
         run(stopped)
 
-    thread = _start_daemon_thread(wait_and_run)
+    thread = start_daemon_thread(wait_and_run)
 
     def stop() -> None:
         stopped.set()

@@ -74,6 +74,12 @@ def format_truncated_list(names: Collection[str], max_items: int, max_chars: int
     return f"{listed} and {omitted_count} more" if omitted_count > 0 else listed
 
 
+def truncate_text(text: str, max_chars: int) -> str:
+    """Return the first `max_chars` characters of `text` and say how many more there are."""
+    excess = len(text) - max_chars
+    return f"{text[:max_chars]}… ({excess} more characters)" if excess > 0 else text
+
+
 def format_test_name(name: str) -> str:
     """Return a stored test name for display, without the directory `.` of Go's root package."""
     return name.removeprefix(".::")

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from waggle.state.runs import PlannedRun
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.grouping import group_by
 from waggle.web.diff_align import merge_spans
 
 
@@ -34,9 +35,7 @@ def summarize_activity(
     runs: Iterable[PlannedRun], begin_ms: int, end_ms: int
 ) -> list[ClientActivity]:
     """Return each client's activity between two times, those with most candidates first."""
-    groups: dict[str, list[PlannedRun]] = {}
-    for run in runs:
-        groups.setdefault(run.name.partition(".")[0], []).append(run)
+    groups = group_by(runs, lambda run: run.name.partition(".")[0])
     activities = [
         _summarize_client(name, group, begin_ms, end_ms) for name, group in groups.items()
     ]

@@ -29,6 +29,7 @@ from waggle.sandbox.network.hosts import filter_valid_entries
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.testrunner import baselines, case_store
+from waggle.utils.grouping import group_by
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_size
 from waggle.view.trust import get_trusted_replicas
@@ -167,10 +168,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
 
 def _group_identical_candidates(outcome: Outcome) -> list[list[Place]]:
     """Group the ranked candidates by content, so that identical ones share a row."""
-    groups: dict[str, list[Place]] = {}
-    for place in outcome.places:
-        groups.setdefault(place.candidate.result, []).append(place)
-    return list(groups.values())
+    return list(group_by(outcome.places, lambda place: place.candidate.result).values())
 
 
 def _build_candidate_rows(

@@ -26,6 +26,7 @@ from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_
 from waggle.state import runs
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_local_time
 from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
@@ -266,11 +267,9 @@ def _build_dependency_tree(
     context: Context, integration_branch: BranchShape
 ) -> Sequence[BranchNode]:
     titles = {entry.task: entry.title for entry in integration_branch.results}
-    dependents_by_task: dict[str, list[QueuedTaskState]] = {}
-    for entry in integration_branch.results:
-        dependents_by_task.setdefault(entry.stands_on[0] if entry.stands_on else "", []).append(
-            entry
-        )
+    dependents_by_task = group_by(
+        integration_branch.results, lambda entry: entry.stands_on[0] if entry.stands_on else ""
+    )
     sized = {entry.task for entry in integration_branch.results[:SIZED_MAX]}
 
     def build_node(entry: QueuedTaskState) -> BranchNode:
@@ -326,10 +325,10 @@ class AgentRecord(Struct, frozen=True, kw_only=True):
 def build_agents_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page of devices and agents, comparing stated confidence with accuracy."""
     db = context.space.refresh_view()
-    groups: dict[str, list[JudgedCandidate]] = {}
-    for item in list_recent_candidate_outcomes(db, get_trusted_replicas(db, context.space.replica)):
-        name = format_writer(item.author, context.space.replica).partition(".")[0]
-        groups.setdefault(name, []).append(item)
+    groups = group_by(
+        list_recent_candidate_outcomes(db, get_trusted_replicas(db, context.space.replica)),
+        lambda item: format_writer(item.author, context.space.replica).partition(".")[0],
+    )
     records = [_summarize_track_record(name, judged) for name, judged in groups.items()]
     records.sort(key=lambda item: (-item.judged, item.name))
     return PageView(

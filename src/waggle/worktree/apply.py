@@ -23,7 +23,7 @@ from waggle.utils.text import shorten_id
 from waggle.worktree import commits, lfs
 from waggle.worktree.atomic_replace import NO_FILE, fingerprint_file
 from waggle.worktree.case_renames import CaseRenames, plan_case_renames
-from waggle.worktree.commits import ABSENT, FileChange, list_file_changes
+from waggle.worktree.commits import ABSENT, FileChange, format_paths, list_file_changes
 from waggle.worktree.undo_log import (
     TEMP_INDEX_CONFIG,
     AppliedRecord,
@@ -31,7 +31,6 @@ from waggle.worktree.undo_log import (
     check_out_files,
     create_record_dir,
     find_undo_command,
-    format_paths,
     lock_undo_log,
     merge_three_way,
     parse_nul_separated_paths,

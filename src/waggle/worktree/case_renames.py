@@ -14,8 +14,8 @@ from msgspec import Struct, structs
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.utils.spelling import NameFolder, StoredNames, group_spellings, list_prefixes
-from waggle.worktree.commits import FileChange, list_commit_files
-from waggle.worktree.undo_log import Respelling, format_paths
+from waggle.worktree.commits import FileChange, format_paths, list_commit_files
+from waggle.worktree.undo_log import Respelling
 
 
 class CaseRenames(Struct, frozen=True, kw_only=True):

@@ -13,6 +13,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.repo import TREE_MODE, parse_tree
 from waggle.git.subprocess_git import EMPTY_TREE, Git
+from waggle.utils.text import format_truncated_list
 
 DIFF_OPTIONS = ("-p", "-M", "--text", "--unified=0")
 """Options for a diff from which a candidate's attributes or drivers cannot hide content."""
@@ -228,6 +229,11 @@ def commit_has_path(repository: Repository, commit: str | None, path: str) -> bo
 def to_display_path(path: str) -> str:
     """Return `path` as valid text, with non-UTF-8 bytes replaced."""
     return path.encode(errors="surrogateescape").decode(errors="replace")
+
+
+def format_paths(paths: Iterable[str], max_items: int = 5) -> str:
+    """Format `paths` for a message, showing only the first `max_items`."""
+    return format_truncated_list([to_display_path(path) for path in paths], max_items)
 
 
 def find_merge_base(repository: Repository, first: str, second: str) -> str | None:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from unicodedata import normalize
 
 from waggle.git.subprocess_git import Git
+from waggle.utils.grouping import group_by
 from waggle.utils.spelling import (
     NameFolder,
     StoredNames,
@@ -31,10 +32,7 @@ def stage_spelling_changes(git: Git, root: str, base: str) -> list[str]:
     rows = os.fsdecode(git.run("ls-files", "--stage", "-z")).split("\0")[:-1]
     entries = {path: entry for entry, _, path in (row.partition("\t") for row in rows)}
     files = [path for path, entry in entries.items() if not entry.startswith(SUBMODULE)]
-    twins_by_name: dict[str, list[str]] = {}
-    for path in files:
-        twins_by_name.setdefault(fold(path), []).append(path)
-    groups = [twins for twins in twins_by_name.values() if len(twins) > 1]
+    groups = [twins for twins in group_by(files, fold).values() if len(twins) > 1]
     colliding = {path for twins in groups for path in twins}
     names = StoredNames(root)
     if groups:

@@ -15,7 +15,7 @@ from waggle.git.locate import Repository
 from waggle.git.remote_errors import RemoteProblem, classify_remote_failure, make_remote_failure
 from waggle.git.subprocess_git import Git
 from waggle.git.transport import build_noninteractive_env, create_remote_job
-from waggle.utils.process import Job
+from waggle.utils.process import Job, start_daemon_thread
 from waggle.worktree.commits import (
     FileChange,
     get_object_sizes,
@@ -148,8 +148,7 @@ def _stop_when_stalled(job: Job, progress_fd: int, stall_s: float) -> Iterator[t
         stalled.set()
         job.stop()
 
-    watcher = threading.Thread(target=watch, daemon=True)
-    watcher.start()
+    watcher = start_daemon_thread(watch)
     try:
         yield stalled
     finally:

@@ -29,7 +29,7 @@ from msgspec import Struct, field
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import ZERO_OID, Git, GitFailedError
-from waggle.utils.files import read_file, remove_if_present, write_file
+from waggle.utils.files import read_file, read_first_bytes, remove_if_present, write_file
 from waggle.utils.spelling import ignores_case
 from waggle.worktree import lfs
 from waggle.worktree.commits import open_common_git, to_display_path
@@ -496,8 +496,7 @@ def _read_pointer_bytes(root: str | None, path: str) -> bytes:
         root is None or os.path.islink(full_path) or not os.path.isfile(full_path)
     ):  # a sparse checkout
         return b""
-    with open(full_path, "rb") as file:
-        return file.read(lfs.POINTER_BYTES_MAX)
+    return read_first_bytes(full_path, lfs.POINTER_BYTES_MAX)
 
 
 def _fetch_lfs_object(repository: Repository, path: str, pointer: bytes, object_path: str) -> None:

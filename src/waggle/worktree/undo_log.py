@@ -25,15 +25,15 @@ from waggle.utils.files import iter_parent_dirs, read_file, write_file, write_pr
 from waggle.utils.parsing import decode_json
 from waggle.utils.spelling import StoredNames
 from waggle.utils.sqlite import hold_lock
-from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.utils.text import shorten_id
 from waggle.worktree import commits
 from waggle.worktree.atomic_replace import NO_FILE, fingerprint_file, replace_files
+from waggle.worktree.commits import format_paths
 
 RECORDS_MAX = 20
 """The number of applies that can be undone. Older records are dropped."""
 MERGEABLE_BYTES_MAX = 2**20
 """The largest file whose applied version is kept, which allows an undo after further edits."""
-_PATHS_SHOWN_MAX = 5
 _RECORD_FILE = "record.json"
 _PARTIAL_SUFFIX = ".part"
 _AFTER_DIR = "after"
@@ -487,13 +487,6 @@ class _ChangeHistory:
 def parse_nul_separated_paths(raw: bytes) -> set[str]:
     """Parse a NUL-terminated list of paths from git."""
     return {os.fsdecode(path) for path in raw.split(b"\0")[:-1]}
-
-
-def format_paths(paths: Collection[str]) -> str:
-    """Format `paths` for a message, showing only the first few."""
-    return format_truncated_list(
-        [commits.to_display_path(path) for path in paths], _PATHS_SHOWN_MAX
-    )
 
 
 def require_work_tree(repository: Repository) -> str:

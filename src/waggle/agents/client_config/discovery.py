@@ -19,6 +19,7 @@ from waggle.agents.client_config.homes import resolve_user_path
 from waggle.clients import CLIENTS, get_client
 from waggle.clients.files import ClientConfig
 from waggle.sandbox import host_tools
+from waggle.utils.files import read_first_bytes
 from waggle.utils.text import format_size
 
 DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
@@ -432,8 +433,7 @@ def _is_code_project(directory: str) -> bool:
 def _read_text(path: str, bytes_max: int) -> str | None:
     """Return a file's text, "" if it is unreadable or binary, or None if it is too large."""
     try:
-        with open(path, "rb") as file:
-            data = file.read(bytes_max + 1)
+        data = read_first_bytes(path, bytes_max + 1)
     except OSError:  # the installer names it
         return ""
     if b"\0" in data:

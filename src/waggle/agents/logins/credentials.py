@@ -30,7 +30,7 @@ from waggle.agents.logins import login_files, login_refresh
 from waggle.agents.logins.keychain import Keychain
 from waggle.clients import get_client
 from waggle.clients.files import KeyringLogin, Login
-from waggle.utils.files import fsync_descriptor
+from waggle.utils.files import fsync_descriptor, read_file
 from waggle.utils.process import run_process
 from waggle.worktree import agent_home
 
@@ -216,8 +216,7 @@ class LoginManager:
         if data := self._keychain.read_login(login):
             return data
         try:
-            with open(self._resolve(login.relative_path), "rb") as file:
-                return file.read()
+            return read_file(self._resolve(login.relative_path))
         except OSError:  # the client stores it elsewhere, or the user is not logged in
             return None
 

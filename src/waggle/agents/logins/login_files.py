@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from waggle.clients.files import Login
+from waggle.utils.parsing import get_nested
 
 
 def strip_refresh_tokens(data: bytes) -> bytes:
@@ -100,10 +101,7 @@ def _parse_json_object(data: bytes) -> dict[str, Any] | None:
 
 
 def _get_field(document: dict[str, Any], path: str) -> object:
-    value: Any = document
-    for name in path.split("."):
-        value = value.get(name) if isinstance(value, dict) else None
-    return value
+    return get_nested(document, *path.split("."))
 
 
 def _set_field(document: dict[str, Any], path: str, value: object) -> None:

@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Mapping
 
 from waggle.clients.files import Refresher
+from waggle.utils.files import try_lock
 from waggle.utils.process import signal_process_group
 
 REFRESH_TIMEOUT_S = 60.0
@@ -22,16 +23,11 @@ def try_lock_login(login_path: str) -> int | None:
 
     The lock is on the file's directory, because clients replace the file itself.
     """
-    import fcntl
-
     fd = os.open(os.path.dirname(os.path.realpath(login_path)), os.O_RDONLY)
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(fd)
-        return None
-    except OSError:  # a file system without locks; the client's own lock still applies
-        return fd
+    with contextlib.suppress(OSError):  # a file system without locks; the client's own lock applies
+        if not try_lock(fd):
+            os.close(fd)
+            return None
     return fd
 
 

@@ -18,6 +18,7 @@ from waggle.ranking import candidates
 from waggle.space import LocalSpace
 from waggle.state.task_lists import list_dependencies
 from waggle.state.tasks import Task
+from waggle.utils.files import write_file
 from waggle.worktree import commits
 from waggle.worktree.commits import ABSENT, open_common_git
 from waggle.worktree.undo_log import merge_three_way
@@ -148,8 +149,7 @@ def _merge_blobs(
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
         paths = [os.path.join(directory, name) for name in ("reverted", "other", "current")]
         for path, blob in zip(paths, (revert_blob, other_blob, current_blob), strict=True):
-            with open(path, "wb") as file:
-                file.write(git.run("cat-file", "blob", blob))
+            write_file(path, git.run("cat-file", "blob", blob))
         text = merge_three_way(git, *paths)
     return (
         None if text is None else git.run("hash-object", "-w", "--stdin", data=text).decode()[:-1]

@@ -12,7 +12,7 @@ import msgspec
 from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
 from waggle.agents.runs import reports, sessions, uncaptured_files
-from waggle.agents.runs.change_warnings import format_paths, iter_change_warnings
+from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import Checkpointer, NotSavedError
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
@@ -47,6 +47,7 @@ from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.worktree import commits, run_dirs
+from waggle.worktree.commits import format_paths
 from waggle.worktree.messages import read_agent_message
 from waggle.worktree.run_dirs import Worktree
 

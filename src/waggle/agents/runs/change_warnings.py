@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from waggle.git.locate import Repository
 from waggle.state.tasks import Task
 from waggle.testrunner.checkout import count_removed_test_files
 from waggle.testrunner.stray_files import list_leftovers, load_stray_files
-from waggle.utils.text import format_count, format_truncated_list
-from waggle.worktree import capture, commits
+from waggle.utils.text import format_count
+from waggle.worktree import capture
+from waggle.worktree.commits import format_paths
 
 
 def iter_change_warnings(
@@ -25,8 +26,3 @@ def iter_change_warnings(
         yield f"removes {format_count(removed_count, 'test file')}"
     if leftovers := list_leftovers(load_stray_files(repository, base, commit, task)):
         yield f"adds stray files: {format_paths(leftovers)}"
-
-
-def format_paths(paths: Iterable[str]) -> str:
-    """Return the first few of `paths` for a warning."""
-    return format_truncated_list(list(map(commits.to_display_path, paths)), 5)

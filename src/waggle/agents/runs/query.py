@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -29,6 +28,7 @@ from waggle.sandbox.services.run import ServiceRun
 from waggle.state.query_costs import AskEnd
 from waggle.testrunner import runner
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.files import remove_if_present
 from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -105,8 +105,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     services = ServiceRun("reviewer", test_env.warn)
     try:
         for stale in (log_path, *([os.path.join(tree.tree, answer_file)] if answer_file else ())):
-            with contextlib.suppress(FileNotFoundError):  # usually neither exists
-                os.remove(stale)
+            remove_if_present(stale)
         start, stdin = await asyncio.to_thread(
             _build_start_and_stdin,
             test_env,

@@ -7,7 +7,6 @@ stashes.
 
 from __future__ import annotations
 
-import contextlib
 import os
 from collections.abc import Collection, Sequence
 
@@ -17,7 +16,7 @@ from waggle.agents.runs import side_commits
 from waggle.git.locate import Repository
 from waggle.sandbox import ignored_files
 from waggle.sandbox.base import Sandbox
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.utils.text import format_truncated_list
 from waggle.worktree import capture
 from waggle.worktree.commits import to_display_path
@@ -71,8 +70,7 @@ def record_uncaptured_work(
     if descriptions:
         write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:
-        with contextlib.suppress(FileNotFoundError):  # remove the marker of an earlier check
-            os.remove(path)
+        remove_if_present(path)  # the marker of an earlier check
     return descriptions
 
 

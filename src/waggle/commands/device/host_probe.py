@@ -13,7 +13,7 @@ from waggle.commands.device.checks.findings import (
     make_warning,
 )
 from waggle.commands.device.sync import TIMEOUT_S
-from waggle.errors import WaggleError
+from waggle.errors import BusyError
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.ledger.host_probe import HostProbe, ProbeResult, delete_scratch_refs
@@ -109,9 +109,7 @@ def delete_leftover_probe_refs(context: Context) -> Diagnoses:
         leftovers = delete_scratch_refs(
             store_dir, Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
         )
-    except WaggleError as caught:
-        if caught.code != "busy":  # "busy" means that a probe is running and using its refs.
-            raise
+    except BusyError:  # a probe is running and using its refs
         return
     for ref, failure in leftovers.items():
         hint = (

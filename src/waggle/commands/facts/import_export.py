@@ -27,7 +27,7 @@ from msgspec import Struct
 from waggle.commands.context import Context, Durable
 from waggle.commands.facts.facts import select_superseded_fact_ids
 from waggle.commands.operation import arg, operation
-from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.errors import EXIT_PARTIAL, HeldError, InvalidError, LimitError, WaggleError
 from waggle.log.entry import Id
 from waggle.space import Draft
 from waggle.state.facts import FACTS, FactAssert, FactSource, FactValue, Term
@@ -129,7 +129,7 @@ def format_fact_line(line: FactLine) -> str:
 
 BATCH_LINES = 500
 """The number of lines written in one transaction."""
-_LINE_ERROR_CODES = frozenset({"invalid", "limit", "held"})
+_LINE_ERRORS = (InvalidError, LimitError, HeldError)
 """Errors caused by one line. Any other error is about the store and stops the import."""
 
 
@@ -173,9 +173,7 @@ class _FactImporter:
                 self.written_ids.add(write.id)
                 self.added += write.fresh
                 self.existing += not write.fresh
-        except WaggleError as error:
-            if error.code not in _LINE_ERROR_CODES:
-                raise
+        except _LINE_ERRORS as error:
             if len(drafts) == 1:
                 reason = f"{error.message}. {error.next_step}"
                 self.bad_lines.append(BadLine(line=drafts[0][0], reason=reason))

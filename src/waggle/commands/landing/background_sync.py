@@ -16,6 +16,7 @@ from waggle.sync.git_sync import GitSync, Report, publish_withheld_commits
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.sync.send_check import get_hidden_replicas
+from waggle.utils.process import start_daemon_thread
 from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,
     remove_duplicate_tasks,
@@ -84,8 +85,7 @@ def sync_while_running(context: Context) -> Iterator[None]:
         except WaggleError as error:
             context.emit("warning", f"syncing has stopped: {error.message}. {error.next_step}")
 
-    thread = threading.Thread(target=sync_until_ended, daemon=True)
-    thread.start()
+    thread = start_daemon_thread(sync_until_ended)
     try:
         yield
     finally:

@@ -14,6 +14,7 @@ from waggle.state.tasks import list_visible_tasks
 from waggle.store import config, invitation_secret
 from waggle.store.identity import derive_private_key
 from waggle.store.invitation_secret import FILE_VARIABLE, SECRET_VARIABLE
+from waggle.utils.files import read_first_bytes
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.view import pools, trust
@@ -98,8 +99,9 @@ def _read_invitation(context: Context) -> Invitation | None:
 def _read_secret_file(context: Context, path: str) -> str:
     # The message leaves out the path, which may be the secret in the wrong variable.
     try:
-        with open(os.path.join(context.cwd, path), "rb") as file:
-            return file.read(SECRET_BYTES_MAX).decode(errors="replace")
+        return read_first_bytes(os.path.join(context.cwd, path), SECRET_BYTES_MAX).decode(
+            errors="replace"
+        )
     except OSError as error:
         raise WaggleError(
             "not_found",

@@ -20,6 +20,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from waggle.git.locate import BROKER_LINK_NAME
+from waggle.utils.files import read_first_bytes, remove_if_present
+from waggle.utils.process import start_daemon_thread
 
 if TYPE_CHECKING:
     from waggle.commands.context import Context
@@ -46,8 +48,7 @@ class _ControlChannel:
     def __init__(self, control: socket.socket) -> None:
         self._control = control
         self._in_transit: deque[socket.socket] = deque()
-        self._thread = threading.Thread(target=self._receive_acknowledgments, daemon=True)
-        self._thread.start()
+        self._thread = start_daemon_thread(self._receive_acknowledgments)
 
     def send_socket(self, registration: bytes, listening: socket.socket) -> None:
         """Send `listening` without waiting for the broker. Raise OSError if it has exited."""
@@ -96,8 +97,7 @@ class BrokerLauncher:
         """
         os.makedirs(self._log_dir, exist_ok=True)
         path = os.path.join(self._directory, str(run.slot))
-        with contextlib.suppress(FileNotFoundError):  # The run had no socket yet.
-            os.remove(path)
+        remove_if_present(path)
         fields = {
             "common_dir": self._context.repository.common_dir,
             "top": self._context.repository.work_tree,
@@ -117,12 +117,9 @@ class BrokerLauncher:
             if registration["expected"]:
                 self._hand_over(registration, listening)
             else:
-                watcher = threading.Thread(
-                    target=self._hand_over_on_first_call,
-                    args=(registration, listening.dup()),
-                    daemon=True,
+                watcher = start_daemon_thread(
+                    self._hand_over_on_first_call, registration, listening.dup()
                 )
-                watcher.start()
                 self._watchers.append(watcher)
         return path
 
@@ -223,9 +220,10 @@ def _has_mcp_config(tree: str) -> bool:
 
     for path in {path for preset in SETUP_PRESETS.values() for path in preset.server_files}:
         try:
-            with open(os.path.join(tree, path), "rb") as file:
-                if MCP_SERVER_NAME.encode() in file.read(MESSAGE_BYTES_MAX):
-                    return True
+            if MCP_SERVER_NAME.encode() in read_first_bytes(
+                os.path.join(tree, path), MESSAGE_BYTES_MAX
+            ):
+                return True
         except OSError:
             continue  # Most worktrees have none of these files.
     return False

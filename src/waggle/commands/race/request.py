@@ -43,7 +43,7 @@ from waggle.space import Draft
 from waggle.state.runs import list_runs
 from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
 from waggle.testrunner import baselines
-from waggle.utils.files import write_private_file
+from waggle.utils.files import read_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.settings.policy import SECONDS_MAX
@@ -390,8 +390,7 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     path = context.space.get_run_path(task.id, RACE_REQUEST_FILE)
     if not os.path.exists(path):
         return request
-    with open(path, "rb") as file:
-        saved = msgspec.json.decode(file.read())
+    saved = msgspec.json.decode(read_file(path))
     # Decode without a type: msgspec does not support bounds on optional numbers.
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
     original = RaceRequest(**{**saved, **lists})

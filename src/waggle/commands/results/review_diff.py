@@ -12,7 +12,7 @@ from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.path_classifier import is_test_path
 from waggle.utils.model import Model
-from waggle.utils.text import escape_invisible, format_count, shorten_id
+from waggle.utils.text import escape_invisible, format_count, shorten_id, truncate_text
 from waggle.workqueue.scheduling.status_cache import CachedTask
 from waggle.worktree import commits
 from waggle.worktree.diff import split_patch_by_file
@@ -76,7 +76,7 @@ def read_review_diff(context: Context, candidate: str, verdict: Verdict | None) 
     more_files = len(paths) - FILES_MAX
     return ReviewDiff(
         candidate=candidate,
-        lines=tuple(map(_truncate_line, lines[:LINES_MAX])),
+        lines=tuple(truncate_text(line, LINE_CHARS_MAX) for line in lines[:LINES_MAX]),
         omitted=max(len(lines) - LINES_MAX, 0),
         error=f"{format_count(more_files, 'more test file')} changed" if more_files > 0 else "",
     )
@@ -99,11 +99,6 @@ def _list_diff_lines_without_headers(part: bytes) -> list[str]:
         line for line in header.split("\n") if not line.startswith(("index ", "--- ", "+++ "))
     ]
     return ("\n".join(header_lines) + marker + hunks).removesuffix("\n").split("\n")
-
-
-def _truncate_line(line: str) -> str:
-    excess = len(line) - LINE_CHARS_MAX
-    return f"{line[:LINE_CHARS_MAX]}… ({excess} more characters)" if excess > 0 else line
 
 
 def format_review_diff(diff: ReviewDiff) -> Iterator[str]:

@@ -15,7 +15,7 @@ from typing import Annotated
 from waggle.commands.context import Context
 from waggle.commands.members.output import AgentShape, format_agent, list_agents
 from waggle.commands.operation import arg, operation
-from waggle.errors import WaggleError
+from waggle.errors import InvalidError, LimitError, WaggleError
 from waggle.log.entry import format_writer
 from waggle.state.facts import FACTS, Fact
 from waggle.taskfile import header
@@ -159,9 +159,7 @@ def _read_if_text(path: str) -> str | None:
     """Return a file's text, "" if it is binary or too large, or None if it is missing."""
     try:
         return header.read_text_file(path)
-    except WaggleError as error:
-        if error.code not in {"invalid", "limit"}:
-            raise
+    except (InvalidError, LimitError):  # it is binary or too large
         return ""
 
 

@@ -18,7 +18,7 @@ from waggle.commands.tasks.output import (
     list_claimable_tasks,
     list_own_claims,
 )
-from waggle.errors import EXIT_TAKEN, WaggleError
+from waggle.errors import EXIT_TAKEN, NotFoundError, WaggleError
 from waggle.ledger import task_locks
 from waggle.log.entry import format_writer
 from waggle.space import Draft
@@ -292,9 +292,7 @@ class Released(Model, frozen=True, kw_only=True):
 def _resolve_task_to_release(context: Context, prefix: str) -> Task:
     try:
         return context.resolve_task(prefix)
-    except WaggleError as error:
-        if error.code != "not_found":
-            raise
+    except NotFoundError as error:
         raise WaggleError(
             "not_found",
             error.message,

@@ -21,7 +21,7 @@ from waggle.commands.operation import (
     opt,
 )
 from waggle.commands.tasks import output
-from waggle.errors import WaggleError
+from waggle.errors import NotFoundError, WaggleError
 from waggle.ledger import task_locks
 from waggle.log.entry import Body
 from waggle.log.line import validate_name
@@ -118,9 +118,7 @@ def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
         )
     try:
         return commits.resolve_head_commit(context.cwd_repository)
-    except WaggleError as error:
-        if error.code != "not_found":
-            raise
+    except NotFoundError:  # the repository has no commits yet
         return None
 
 

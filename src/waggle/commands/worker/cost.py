@@ -15,6 +15,7 @@ from waggle.state.costs import Cost
 from waggle.state.runs import Usage, list_run_usage
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.grouping import group_by
 from waggle.utils.local_time import find_last_time, list_instants
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line, shorten_id
@@ -104,22 +105,19 @@ def cost(
         item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
     }
 
-    def group_by(key: Callable[[Usage], str]) -> list[CostRow]:
-        groups: dict[str, list[Usage]] = {}
-        for item in usages:
-            groups.setdefault(key(item), []).append(item)
+    def sum_costs_by(key: Callable[[Usage], str]) -> list[CostRow]:
         return [
             CostRow(name=name, title=titles.get(name, ""), cost=costs.sum_costs(group, accepted))
-            for name, group in groups.items()
+            for name, group in group_by(usages, key).items()
         ]
 
     return Costs(
         total=costs.sum_costs(usages, accepted),
-        tasks=_sort_by_cost([item for item in group_by(lambda item: item.task) if item.name])[
+        tasks=_sort_by_cost([item for item in sum_costs_by(lambda item: item.task) if item.name])[
             : limit or None
         ],
-        agents=_sort_by_cost(group_by(lambda item: item.command)),
-        nights=group_by(_get_billing_day)[::-1][: limit or None],
+        agents=_sort_by_cost(sum_costs_by(lambda item: item.command)),
+        nights=sum_costs_by(_get_billing_day)[::-1][: limit or None],
     )
 
 

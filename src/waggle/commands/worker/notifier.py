@@ -14,7 +14,7 @@ from waggle.ledger.etcd_backend import PASSWORD_VARIABLE
 from waggle.sandbox.forge_tokens import remove_tokens
 from waggle.secretscan.local_values import SECRET_CHARS_MIN
 from waggle.store import invitation_secret
-from waggle.utils.process import Job
+from waggle.utils.process import Job, start_daemon_thread
 from waggle.utils.text import format_count, sanitize_line
 
 NOTIFY_TIMEOUT_S = 30.0
@@ -61,8 +61,7 @@ class Notifier:
         self._job: Job | None = None
         self._is_abandoned = False
         self._pending = 0
-        self._thread = threading.Thread(target=self._deliver_all, daemon=True)
-        self._thread.start()
+        self._thread = start_daemon_thread(self._deliver_all)
 
     def send(self, notification: Notification) -> None:
         """Queue `notification` and return immediately."""

@@ -30,6 +30,7 @@ from waggle.state.task_entries import TITLE_CHARS_MAX
 from waggle.taskfile.importer import ImportOptions
 from waggle.taskfile.line import LineError, QueueLine, format_line, parse_line
 from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.grouping import group_by
 from waggle.utils.model import Model
 from waggle.utils.parsing import format_byte_limit
 from waggle.utils.text import escape_invisible, sanitize_line, shorten_id
@@ -372,9 +373,7 @@ def _add_selected_tasks(
     ]
     _save_plan(path, selected_lines)
     imported = import_queue_file(context, path, tests, ImportOptions(is_new_list=True))
-    ids: dict[str, list[str]] = {}
-    for task in imported.added:
-        ids.setdefault(context.resolve_task(task).body.title, []).append(task)
+    ids = group_by(imported.added, lambda task: context.resolve_task(task).body.title)
     ids_by_number = {
         line.seq: ids[line.title].pop(0) for line in selected_lines if ids.get(line.title)
     }

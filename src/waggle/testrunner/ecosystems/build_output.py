@@ -6,7 +6,8 @@ import os
 import shlex
 
 from waggle.testrunner.ecosystems.node.detect import build_install_command
-from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.utils.parsing import get_nested
 
 COMPILED_SUFFIXES = (".o", ".a", ".so", ".dylib", ".rlib", ".class", ".jar", ".node", ".wasm")
 _DEPENDENCY_DIRS = frozenset(

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from itertools import islice
 
+from waggle.utils.files import read_first_bytes
 from waggle.utils.parsing import (
     parse_json,
     parse_toml,
@@ -60,8 +61,7 @@ class Project:
         if not os.path.isfile(path):  # reading a pipe would block
             return ""
         try:
-            with open(path, "rb") as file:
-                return file.read(FILE_BYTES_MAX).decode(errors="replace")
+            return read_first_bytes(path, FILE_BYTES_MAX).decode(errors="replace")
         except OSError:  # treat an unreadable file as missing
             return ""
 
@@ -119,15 +119,6 @@ def _is_source_dir(entry: os.DirEntry[str]) -> bool:
 def is_skipped_path(directory: str) -> bool:
     """Return whether `directory` is hidden, or holds installed, vendored or built files."""
     return any(name.startswith(".") or name in _NON_SOURCE_DIRS for name in directory.split("/"))
-
-
-def get_nested(data: object, *keys: str) -> object:
-    """Return the value at `keys` in nested dicts, or None if it is missing."""
-    for key in keys:
-        if not isinstance(data, dict):
-            return None
-        data = data.get(key)
-    return data
 
 
 def list_parent_dirs(path: str) -> set[str]:

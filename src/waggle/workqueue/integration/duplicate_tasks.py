@@ -14,6 +14,7 @@ from waggle.state.task_entries import SUPERSEDED_MAX, TaskRemove
 from waggle.state.task_lists import list_dependents
 from waggle.state.tasks import Task
 from waggle.taskfile.import_keys import read_import_keys
+from waggle.utils.grouping import group_by
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 
@@ -64,12 +65,9 @@ def _filter_shared_across_devices(
     all_tasks: Iterable[Task], key: Callable[[Task], str]
 ) -> list[Task]:
     """Return the tasks whose key occurs on several devices, if one such task is still open."""
-    groups: dict[str, list[Task]] = {}
-    for task in all_tasks:
-        groups.setdefault(key(task), []).append(task)
     return [
         task
-        for group in groups.values()
+        for group in group_by(all_tasks, key).values()
         if len(set(map(_get_author_device, group))) > 1
         and any(task.state == "open" for task in group)
         for task in group

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
+from waggle.errors import InvalidError, WaggleError
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.branch import Branch, build_branches
@@ -29,9 +29,7 @@ class ReviewRules:
     def _policy(self) -> WorkPolicy | None:
         try:
             return read_policy(self._repository, self._onto).policy
-        except WaggleError as error:
-            if error.code != "invalid":
-                raise
+        except InvalidError:  # the file is not a valid policy
             return None
 
     def explain_required_review(self, candidate: QueuedCandidate, paths: Collection[str]) -> str:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.grouping import group_by
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
@@ -96,9 +97,7 @@ def compute_task_states(
 ) -> dict[str, ScheduledTask]:
     """Return the state of each task, given `waggle/next` and `waggle/review`."""
     branch = with_review or accepted
-    attempts: dict[str, list[Attempt]] = {}
-    for item in queue_state.attempts:
-        attempts.setdefault(item.task, []).append(item)
+    attempts = group_by(queue_state.attempts, lambda attempt: attempt.task)
     candidate_ids: dict[str, list[str]] = {}
     for queued in queue_state.candidates.values():
         candidate_ids.setdefault(queued.task, []).append(queued.id)

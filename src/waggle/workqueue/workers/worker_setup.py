@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from waggle.agents.events import EventName
-from waggle.errors import WaggleError
+from waggle.errors import BusyError, WaggleError
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
 from waggle.utils.sqlite import hold_lock
@@ -130,9 +130,7 @@ def acquire_worker_name(store_dir: str) -> Iterator[str]:
                 stack.enter_context(
                     hold_lock(store_dir, f"{WORKER_NAME_PREFIX}{number}", wait_ms=0)
                 )
-            except WaggleError as error:
-                if error.code != "busy":
-                    raise
+            except BusyError:  # another worker has this name
                 continue
             yield f"{WORKER_NAME_PREFIX}{number}"
             return

@@ -22,8 +22,9 @@ from waggle.testrunner.ecosystems.expected_values import (
     STRING_PATTERN,
     make_line_based_finder,
 )
-from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
+from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
+from waggle.utils.parsing import get_nested
 
 _SCRIPT_SUFFIXES = (".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs")
 _CANARIES = """

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 
 from waggle.utils.parsing import (
+    get_table,
     parse_json,
 )
 
@@ -57,10 +58,9 @@ def strip_unreachable_scripts(packages: Mapping[str, str], script: str) -> dict[
 
 def _parse_manifest(text: str) -> dict[str, object]:
     try:
-        manifest = parse_json(text)
+        return get_table(parse_json(text))
     except ValueError:  # npm runs none of its scripts either
         return {}
-    return manifest if isinstance(manifest, dict) else {}
 
 
 def _list_script_patterns(script: str) -> set[str]:
@@ -77,9 +77,8 @@ def _list_script_patterns(script: str) -> set[str]:
 
 
 def _select_scripts(manifest: Mapping[str, object], patterns: set[str]) -> dict[str, object]:
-    scripts = manifest.get("scripts")
     return {
         name: command
-        for name, command in (scripts.items() if isinstance(scripts, dict) else ())
+        for name, command in get_table(manifest, "scripts").items()
         if any(fnmatchcase(name, pattern) for pattern in patterns)
     }

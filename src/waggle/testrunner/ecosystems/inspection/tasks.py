@@ -15,7 +15,8 @@ from msgspec import Struct
 from waggle.testrunner.ecosystems.inspection.package_scripts import WORKSPACES
 from waggle.testrunner.ecosystems.node.detect import detect_package_manager, list_workspace_members
 from waggle.testrunner.ecosystems.packages import scripts
-from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.utils.parsing import get_nested, get_table
 
 ENVIRONMENT_BUILDER = re.compile(
     r"(?<![\w-])(?:tox|nox)(?![\w.-])(?!.*\b(?:tox|nox)(?![\w.-]))(.*)"
@@ -128,11 +129,7 @@ def _read_tox(project: Project) -> dict[str, str]:
     settings = project.read_toml_or_json("tox.toml") or get_nested(
         project.read_toml_or_json("pyproject.toml"), "tool", "tox"
     )
-    named = get_nested(settings, "env")
-    tables = {
-        "": get_nested(settings, "env_run_base"),
-        **(named if isinstance(named, dict) else {}),
-    }
+    tables = {"": get_nested(settings, "env_run_base"), **get_table(settings, "env")}
     for name, table in tables.items():
         if isinstance(commands := get_nested(table, "commands"), list):
             argvs = (argv for argv in commands if isinstance(argv, list))

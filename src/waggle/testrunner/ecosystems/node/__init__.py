@@ -31,9 +31,9 @@ from waggle.testrunner.ecosystems.expected_values import (
 from waggle.testrunner.ecosystems.manifests import encode_merged, merge_dependencies, require_table
 from waggle.testrunner.ecosystems.node import detect
 from waggle.testrunner.ecosystems.node.inputs import JAVASCRIPT
-from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
-from waggle.utils.parsing import parse_nested
+from waggle.utils.parsing import get_nested, parse_nested
 
 _CANDIDATE_KEYS = frozenset(
     (

@@ -10,7 +10,8 @@ from msgspec import structs
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
 from waggle.testrunner.ecosystems.packages.scripts import read_scripts
-from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
+from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
+from waggle.utils.parsing import get_nested, get_table
 
 _MANAGER_BY_LOCK_FILE = {
     "pnpm-lock.yaml": "pnpm",
@@ -78,8 +79,8 @@ def _uses_modern_yarn(project: Project) -> bool:
 
 
 def _list_dependencies(project: Project) -> set[str]:
-    tables = [project.read_toml_or_json("package.json").get(kind) for kind in _DEPENDENCY_KEYS]
-    return {name for table in tables if isinstance(table, dict) for name in table}
+    manifest = project.read_toml_or_json("package.json")
+    return {name for kind in _DEPENDENCY_KEYS for name in get_table(manifest, kind)}
 
 
 def _has_installed_packages(project: Project) -> bool:

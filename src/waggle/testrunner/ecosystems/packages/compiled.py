@@ -7,6 +7,8 @@ import os
 import re
 from collections.abc import Iterator
 
+from waggle.utils.files import read_first_bytes
+
 COMPILER_CACHES = (".cache/go-build", "Library/Caches/go-build")
 """The caches in the home directory whose entries are named after a hash of all their inputs."""
 EXPIRY_FILE = "testexpire.txt"
@@ -33,8 +35,7 @@ def iter_compiled_dependencies(output_dir: str) -> Iterator[str]:
         downloaded: set[str | None] = set()
         local: set[str | None] = {None}
         for path in glob.glob(f"{profile}/deps/*.d") + glob.glob(f"{profile}/build/*/*.d"):
-            with open(path, "rb") as file:
-                is_downloaded = _DOWNLOADED_SOURCE.match(file.read(_SOURCE_LIST_BYTES_MAX))
+            is_downloaded = _DOWNLOADED_SOURCE.match(read_first_bytes(path, _SOURCE_LIST_BYTES_MAX))
             (downloaded if is_downloaded else local).add(packages.get(_get_unit_hash(path)))
         reusable = downloaded - local
         for directory in (".fingerprint", "deps", "build"):

@@ -13,14 +13,13 @@ import json
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 from xml.etree import ElementTree as ET
 
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
-from waggle.testrunner.ecosystems.project_files import get_nested
 from waggle.utils.parsing import (
+    get_table,
     parse_json,
     parse_python_source,
     parse_toml,
@@ -78,13 +77,8 @@ def _serialize_spec(spec: object) -> str:
     return json.dumps(spec, sort_keys=True, default=str)
 
 
-def _get_table(data: object, *keys: str) -> dict[str, Any]:
-    value = get_nested(data, *keys)
-    return value if isinstance(value, dict) else {}
-
-
 def _list_resolver_settings(data: object, *keys: str) -> _Entries:
-    table = _get_table(data)
+    table = get_table(data)
     return [(_SETTING, (key, table[key])) for key in keys if table.get(key)]
 
 
@@ -116,18 +110,18 @@ def _parse_requirements(text: str) -> _Entries:
 
 def _parse_pyproject(text: str) -> _Entries:
     data = parse_toml(text)
-    poetry, uv = _get_table(data, "tool", "poetry"), _get_table(data, "tool", "uv")
+    poetry, uv = get_table(data, "tool", "poetry"), get_table(data, "tool", "uv")
     for requirements in (
-        _get_table(data, "project").get("dependencies", ()),
+        get_table(data, "project").get("dependencies", ()),
         uv.get("dev-dependencies", ()),
-        *_get_table(data, "project", "optional-dependencies").values(),
-        *_get_table(data, "dependency-groups").values(),
-        *_get_table(data, "tool", "pdm", "dev-dependencies").values(),
+        *get_table(data, "project", "optional-dependencies").values(),
+        *get_table(data, "dependency-groups").values(),
+        *get_table(data, "tool", "pdm", "dev-dependencies").values(),
     ):
         yield from _parse_requirement_lines(requirements)
-    for group in (poetry, *_get_table(poetry, "group").values()):
+    for group in (poetry, *get_table(poetry, "group").values()):
         for kind in ("dependencies", "dev-dependencies"):
-            for name, spec in _get_table(group, kind).items():
+            for name, spec in get_table(group, kind).items():
                 if name != "python":
                     yield normalize_package_name(name), spec
     yield from _list_resolver_settings(
@@ -165,13 +159,13 @@ def _parse_setup_py(text: str) -> _Entries:
 
 def _parse_pipfile(text: str) -> _Entries:
     data = parse_toml(text)
-    packages = _get_table(data, "packages") | _get_table(data, "dev-packages")
+    packages = get_table(data, "packages") | get_table(data, "dev-packages")
     return [(normalize_package_name(name), spec) for name, spec in packages.items()]
 
 
 def _parse_python_lock(text: str) -> _Entries:
     for package in parse_toml(text).get("package", ()):
-        source = _get_table(package, "source")
+        source = get_table(package, "source")
         if not source.keys() & {"editable", "virtual"}:  # the project itself
             yield normalize_package_name(package["name"]), (package.get("version"), source)
 
@@ -184,7 +178,7 @@ _NODE_KINDS = ("dependencies", "devDependencies", "peerDependencies", "optionalD
 def _parse_package_json(text: str) -> _Entries:
     data = parse_json(text)
     for kind in _NODE_KINDS:
-        yield from _get_table(data, kind).items()
+        yield from get_table(data, kind).items()
     yield from _list_resolver_settings(data, "overrides", "resolutions", "workspaces", "pnpm")
 
 
@@ -192,14 +186,14 @@ def _parse_npm_lock(text: str) -> _Entries:
     data = parse_json(text)
     if "packages" not in data:
         yield from _walk_old_npm_lock(data)
-    for path, package in _get_table(data, "packages").items():
+    for path, package in get_table(data, "packages").items():
         _, is_installed, name = path.rpartition("node_modules/")
         if is_installed:
             yield name, (path, *(package.get(key) for key in ("version", "resolved", "integrity")))
 
 
 def _walk_old_npm_lock(data: object) -> Iterator[tuple[str, object]]:
-    for name, package in _get_table(data, "dependencies").items():
+    for name, package in get_table(data, "dependencies").items():
         yield name, (package.get("version"), package.get("integrity"))
         yield from _walk_old_npm_lock(package)
 
@@ -237,10 +231,10 @@ def _parse_go_mod(text: str) -> _Entries:
 
 def _parse_cargo_toml(text: str) -> _Entries:
     data = parse_toml(text)
-    for section in (data, _get_table(data, "workspace"), *_get_table(data, "target").values()):
+    for section in (data, get_table(data, "workspace"), *get_table(data, "target").values()):
         for kind in ("dependencies", "dev-dependencies", "build-dependencies"):
-            for name, spec in _get_table(section, kind).items():
-                details = _get_table(spec)
+            for name, spec in get_table(section, kind).items():
+                details = get_table(spec)
                 # The version of a path dependency is the project's own.
                 yield str(details.get("package", name)), details.get("path", spec)
     yield from _list_resolver_settings(data, "patch", "replace")
@@ -279,7 +273,7 @@ def _parse_gradle(text: str) -> _Entries:
 
 def _parse_gradle_catalog(text: str) -> _Entries:
     data = parse_toml(text)
-    for spec in _get_table(data, "libraries").values():
+    for spec in get_table(data, "libraries").values():
         if isinstance(spec, str):
             yield ":".join(spec.split(":")[:2]), spec
         else:
@@ -299,7 +293,7 @@ def _parse_gemfile_lock(text: str) -> _Entries:
 
 def _parse_composer_json(text: str) -> _Entries:
     data = parse_json(text)
-    required = _get_table(data, "require") | _get_table(data, "require-dev")
+    required = get_table(data, "require") | get_table(data, "require-dev")
     return [(name, spec) for name, spec in required.items() if "/" in name]
 
 

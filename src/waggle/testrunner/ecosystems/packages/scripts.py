@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from waggle.testrunner.ecosystems.packages.installers import NODE_INSTALL
-from waggle.testrunner.ecosystems.project_files import get_nested
 from waggle.utils.parsing import (
+    get_nested,
     parse_json,
 )
 

@@ -18,10 +18,10 @@ from waggle.testrunner.ecosystems.project_files import (
     AUXILIARY_DIR,
     SOURCES_MAX,
     Project,
-    get_nested,
     list_parent_dirs,
 )
 from waggle.utils.files import list_dir_if_present
+from waggle.utils.parsing import get_nested
 from waggle.utils.process import run_process
 
 PROBE_TIMEOUT_S = 20.0

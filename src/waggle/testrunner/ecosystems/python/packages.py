@@ -12,7 +12,8 @@ from waggle.testrunner.ecosystems.manifests import (
     normalize_package_name,
     parse_python_or_empty,
 )
-from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.utils.parsing import get_nested, get_table
 
 _REQUIREMENT = re.compile(r"\s*([A-Za-z0-9][A-Za-z0-9._-]*)")
 _DEPENDENCY_KEYS = frozenset(
@@ -215,10 +216,9 @@ def _list_pip_arguments(project: Project) -> list[str]:
 
 def _find_test_extra(project: Project) -> str:
     """Return the extra that lists the project's test dependencies, or ""."""
-    declared = get_nested(
-        project.read_toml_or_json("pyproject.toml"), "project", "optional-dependencies"
+    extras = set(
+        get_table(project.read_toml_or_json("pyproject.toml"), "project", "optional-dependencies")
     )
-    extras = set(declared) if isinstance(declared, dict) else set()
     _, _, cfg_section = project.read_text("setup.cfg").partition("[options.extras_require]")
     extras |= set(re.findall(r"^(\w+) *=", cfg_section.partition("\n[")[0], re.MULTILINE))
     _, _, py_argument = project.read_text("setup.py").partition("extras_require")
