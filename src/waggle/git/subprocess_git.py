@@ -329,7 +329,23 @@ class Git:
             "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}",
             ok_statuses=(0, 1, 128),
         )  # fmt: skip
+        if status and revision == "HEAD":
+            self._require_unborn_head()
         return "" if status else stdout.decode().strip()
+
+    def _require_unborn_head(self) -> None:
+        """Raise `environment` unless HEAD is on a branch that has no commits yet.
+
+        Settings come from that commit, so a repository that git cannot read must not pass as new.
+        """
+        # This fails for a broken configuration, and prints an id if only the object is missing.
+        dangling = self.run("rev-parse", "--verify", "--quiet", "HEAD", ok_statuses=(0, 1))
+        if dangling or not self.run("symbolic-ref", "--quiet", "HEAD", ok_statuses=(0, 1, 128)):
+            raise WaggleError(
+                "environment",
+                f"git cannot read the commit at HEAD in {self.git_dir}",
+                "Repair the repository, then repeat the command. `git fsck` shows the damage.",
+            )
 
     def resolve_commit(self, revision: str) -> str:
         """Return the id of the commit that `revision` names, or raise `not_found`."""
