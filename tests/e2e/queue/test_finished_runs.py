@@ -41,8 +41,9 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
 ) -> None:
     async def stop_worker(*_: object) -> None:
         for child in psutil.Process().children() if signals_children else ():
-            if child.name() == "cat":
-                child.terminate()
+            with contextlib.suppress(psutil.NoSuchProcess):
+                if tuple(child.cmdline()) == finished_runs.CANARY_ARGV:
+                    child.terminate()
         signal.raise_signal(signal.SIGTERM)
         await asyncio.Event().wait()
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Sequence
 
 from msgspec.structs import replace
 
@@ -20,27 +20,30 @@ from waggle.workqueue.integration.model import AttemptPlan
 
 SAME_SIGNAL_WINDOW_S = 1.0
 """How long a scheduler may take to signal all processes of a job, one by one."""
+CANARY_ARGV = ("/bin/sh", "-c", "read line")
+"""Waits for its standard input to close, and needs nothing on PATH."""
 
 
-@contextlib.contextmanager
-def discard_exit_if_signaled(
+@contextlib.asynccontextmanager
+async def discard_exit_if_signaled(
     attempt: AttemptRunner, submitted: Sequence[Submission]
-) -> Iterator[None]:
+) -> AsyncIterator[None]:
     """Forget how the agent exited if the signal that stops its worker may be what ended it.
 
     An agent may exit with 0 on SIGTERM. An idle process shows whether the signal went to the
     worker's children too.
     """
     path = attempt.outcome_path
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True) as canary:
+    with subprocess.Popen(CANARY_ARGV, stdin=subprocess.PIPE, start_new_session=True) as canary:  # noqa: ASYNC220
         try:
             yield
         except asyncio.CancelledError:
             now_s = attempt.space.runtime.now_ms() / 1000
             # Keep the outcome if the canary survives. There is none if the agent was still running.
             with contextlib.suppress(subprocess.TimeoutExpired, FileNotFoundError):
-                if not submitted and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S:
-                    canary.wait(SAME_SIGNAL_WINDOW_S)
+                if not submitted and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S:  # noqa: ASYNC240
+                    with contextlib.suppress(asyncio.CancelledError):  # no time to find out
+                        await asyncio.to_thread(canary.wait, SAME_SIGNAL_WINDOW_S)
                     os.remove(path)
             raise
 

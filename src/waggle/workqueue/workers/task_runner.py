@@ -202,7 +202,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         try:
             tree = await attempt.get_or_create_worktree()
             adopted, delivery.plan = finished_runs.adopt_finished_work(attempt, plan)
-            with finished_runs.discard_exit_if_signaled(attempt, submitted):
+            async with finished_runs.discard_exit_if_signaled(attempt, submitted):
                 await attempt.execute(tree)
         except asyncio.CancelledError:
             self._record_stop(attempt, "its worker stopped", submitted)
