@@ -19,7 +19,7 @@ from waggle.state.runs import list_worker_runs
 from waggle.state.tasks import Task
 from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.suite_runner import SuiteRunner
-from waggle.utils.files import read_cache_file
+from waggle.utils.files import read_saved_file
 from waggle.workqueue.settings.test_config import TestOptions
 
 RACE_REQUEST_FILE = "asked.json"
@@ -36,7 +36,8 @@ def load_task_options(context: Context, task: Task) -> tuple[TestOptions, str | 
 
     That is None for the user's last commit.
     """
-    race = read_cache_file(context.space.get_run_path(task.id, RACE_REQUEST_FILE), _RaceOptions)
+    path = context.space.get_run_path(task.id, RACE_REQUEST_FILE)
+    race = read_saved_file(path, _RaceOptions, "resume the race with its options")
     if race is None and any(
         run.task == task.id for run in list_worker_runs(context.space.refresh_view())
     ):

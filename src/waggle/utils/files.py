@@ -7,7 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import BinaryIO, TypeVar
 
 import msgspec
@@ -100,8 +100,9 @@ def write_private_file(path: str, text: str) -> None:
 
     Raise `environment` if the disk is full or the directory is not writable.
     """
-    temp_path = f"{path}.new"
-    with translate_write_errors(path):
+    temp_path = f"{path}.{os.getpid()}.{threading.get_ident()}.new"  # writers may be concurrent
+    with translate_write_errors(path), ExitStack() as cleanup:
+        cleanup.callback(remove_if_present, temp_path)
         fd = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with open(fd, "w", encoding="utf-8") as file:
             file.write(text)
@@ -126,8 +127,24 @@ def read_cache_file(path: str, value_type: type[T]) -> T | None:
     """Decode a JSON cache file, or return None if it is missing or malformed."""
     try:
         return decode_json(read_file(path), value_type)
-    except (OSError, msgspec.DecodeError):
+    except (OSError, msgspec.DecodeError, UnicodeDecodeError):
         return None  # truncated or from another version; the caller recreates it
+
+
+def read_saved_file(path: str, value_type: type[T], remedy: str) -> T | None:
+    """Decode a JSON file for which defaults are no substitute, or return None if it is missing.
+
+    Raise `damaged` if it cannot be decoded. `remedy` is what to do after removing it.
+    """
+    was_saved = os.path.exists(path)
+    value = read_cache_file(path, value_type)
+    if value is None and was_saved:
+        raise WaggleError(
+            "damaged",
+            f"the settings in {path} are damaged or unreadable",
+            f"Restore that file, or remove it and {remedy}.",
+        )
+    return value
 
 
 _F_FULLFSYNC = 51

@@ -90,7 +90,7 @@ def _walk_paths(directory: str) -> Iterator[str]:
 
 def _is_race_locked(space: LocalSpace, task: Task) -> bool:
     try:
-        with lock_race(space, task.id):
+        with lock_race(space, task.id, wait_ms=0):
             return False
     except WaggleError as error:
         if error.code != "busy":

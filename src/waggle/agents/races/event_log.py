@@ -124,7 +124,7 @@ def read_events(space: LocalSpace, task: str) -> Iterator[LoggedEvent]:
     for row in rows:
         try:
             yield _decode_event(row)
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, UnicodeDecodeError):
             continue  # truncated by a crash, or written by a newer version
 
 

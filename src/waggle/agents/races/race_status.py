@@ -17,14 +17,16 @@ from waggle.utils.text import shorten_id
 
 IN_PROGRESS_MARKER = "under-way"
 """A file that exists until a race completes, so that a killed race can be found and resumed."""
+PROBE_WAIT_MS = 500
+"""How long to wait for a race's lock, which other commands take briefly to see if it is held."""
 
 
 @contextlib.contextmanager
-def lock_race(space: LocalSpace, task: str) -> Iterator[None]:
+def lock_race(space: LocalSpace, task: str, wait_ms: int = PROBE_WAIT_MS) -> Iterator[None]:
     """Hold the lock of a task's race. Raise `busy` if another process holds it."""
     with contextlib.ExitStack() as stack:
         try:
-            stack.enter_context(hold_lock(space.store_dir, f"race-{task[:16]}", wait_ms=0))
+            stack.enter_context(hold_lock(space.store_dir, f"race-{task[:16]}", wait_ms))
         except WaggleError as error:
             if error.code != "busy":
                 raise
@@ -42,7 +44,7 @@ def is_race_running(space: LocalSpace, task: str) -> bool:
     if not os.path.exists(space.get_run_path(task, IN_PROGRESS_MARKER)):
         return False
     try:
-        with lock_race(space, task):
+        with lock_race(space, task, wait_ms=0):
             return False
     except WaggleError as error:
         if error.code != "busy":

@@ -14,7 +14,7 @@ from waggle.ranking import candidates, checks
 from waggle.ranking.checks import HIDDEN_TEST_LABEL
 from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
@@ -46,8 +46,9 @@ def save_hidden_tests(space: LocalSpace, task: str, hidden: HiddenTests) -> None
 
 
 def load_hidden_tests(space: LocalSpace, task: str) -> SavedHiddenTests | None:
-    """Return the hidden tests of `task`, or None if this device has none."""
-    return read_cache_file(space.get_run_path(task, _SAVED_FILE), SavedHiddenTests)
+    """Return the hidden tests of `task`, or None if this device has none. Raise `damaged`."""
+    path = space.get_run_path(task, _SAVED_FILE)
+    return read_saved_file(path, SavedHiddenTests, "resume the race with its hidden tests")
 
 
 def were_run_for_task(space: LocalSpace, task: str) -> bool:

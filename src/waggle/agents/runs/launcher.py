@@ -48,7 +48,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         directory = ""  # the user was in a directory that git does not track
     launch = command_lines.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
-        prompt + describe_services(command, test_env.sandbox.policy.services),
+        _replace_nul(prompt) + describe_services(command, test_env.sandbox.policy.services),
         sandboxed=test_env.sandbox.capabilities.runs_unattended,
         can_nest=test_env.sandbox.supports_nesting,
         tests=tuple(
@@ -77,7 +77,7 @@ def build_run_env_vars(space: str, run: Run, by: Agent, prompt: str, home: str) 
     values = {
         "PORT": str(ports[0]),
         "WAGGLE_PORTS": f"{ports[0]}-{ports[-1]}",
-        "WAGGLE_PROMPT": prompt if len(prompt) < PROMPT_CHARS_MAX else None,
+        "WAGGLE_PROMPT": _replace_nul(prompt) if len(prompt) < PROMPT_CHARS_MAX else None,
         "WAGGLE_TASK": run.task,
         "WAGGLE_SPACE": space,
         "WAGGLE_AGENT": by.name,
@@ -88,6 +88,11 @@ def build_run_env_vars(space: str, run: Run, by: Agent, prompt: str, home: str) 
         "WAGGLE_REPORT": os.path.join(home, REPORT_FILE),
     }
     return {name: value for name, value in values.items() if value is not None}
+
+
+def _replace_nul(prompt: str) -> str:
+    """Return `prompt` without the one character that no argument or variable can hold."""
+    return prompt.replace("\0", "\N{REPLACEMENT CHARACTER}")
 
 
 def allocate_ports(task: str, slot: int) -> range:

@@ -83,4 +83,6 @@ def mark_unsaved(directory: str) -> None:
 
 def read_uncaptured_work(directory: str) -> list[str]:
     """Return the descriptions in a run directory's marker. If empty, it is safe to remove."""
-    return read_cache_file(os.path.join(directory, _MARKER_FILE), list[str]) or []
+    path = os.path.join(directory, _MARKER_FILE)
+    unknown = ["work whose description is damaged"] if os.path.exists(path) else []
+    return read_cache_file(path, list[str]) or unknown

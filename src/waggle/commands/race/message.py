@@ -57,7 +57,7 @@ def list_addressed_runs(context: Context, task: Task, agent: str | None) -> list
     """Return the runs of `task` on all devices, or those of `agent`; raise `not_found`."""
     runs = list_runs(context.space.refresh_view(), task.id)
     addressed = [run for run in runs if agent in {None, run.name}]
-    if agent and not addressed:
+    if agent is not None and not addressed:
         names = format_names([run.name for run in runs])
         raise WaggleError(
             "not_found",

@@ -14,7 +14,9 @@ from msgspec import Struct
 from waggle.agents import acp, command_lines
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
+from waggle.agents.races.race_status import lock_race
 from waggle.agents.races.run_planning import anchor_command_paths
+from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.clients import CLIENTS
@@ -199,6 +201,8 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
         request = merge_saved_request(context, resumed_task, request)
     known_task = resumed_task or (context.resolve_task(request.task) if request.task else None)
     known_id = known_task.id if known_task else None
+    if known_id and not request.resume:
+        request = _prepare_next_race(context, known_id, request)
     config = resolve_race_config(context, request)
     environment = build_race_environment(context, config, request, known_id)
     warn_about_unused_settings(context)
@@ -220,6 +224,18 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if not request.land:
         return result
     return _land_winner(context, task, result, config.options, running_race.settings)
+
+
+def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> RaceRequest:
+    """Return `request` with the hidden tests that `task` has, which must stay hidden.
+
+    Raise `busy` if its race is running, before that race's runs and options are changed.
+    """
+    with lock_race(context.space, task):
+        hidden = load_hidden_tests(context.space, task)
+    if hidden is None or request.exam or request.exam_files:
+        return request
+    return msgspec.structs.replace(request, exam=hidden.tests, exam_files=hidden.directory)
 
 
 def _land_winner(

@@ -8,7 +8,7 @@ import shlex
 import shutil
 from collections.abc import Sequence
 from difflib import get_close_matches
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Struct
@@ -43,7 +43,7 @@ from waggle.space import Draft
 from waggle.state.runs import list_runs
 from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
 from waggle.testrunner import baselines
-from waggle.utils.files import read_file, write_private_file
+from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.settings.policy import SECONDS_MAX
@@ -388,10 +388,8 @@ def save_request(context: Context, task: Task, request: RaceRequest) -> None:
 def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> RaceRequest:
     """Return the options that the race started with, overridden by those in `request`."""
     path = context.space.get_run_path(task.id, RACE_REQUEST_FILE)
-    if not os.path.exists(path):
-        return request
-    saved = msgspec.json.decode(read_file(path))
-    # Decode without a type: msgspec does not support bounds on optional numbers.
+    # The values have no types, because msgspec does not support bounds on optional numbers.
+    saved = read_saved_file(path, dict[str, Any], "resume the race with its options") or {}
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
     original = RaceRequest(**{**saved, **lists})
     return msgspec.structs.replace(original, **_drop_defaults(msgspec.structs.asdict(request)))

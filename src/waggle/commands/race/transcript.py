@@ -101,6 +101,8 @@ def _format_transcript(result: Transcript) -> Iterator[str]:
         yield from _format_passage(passage, "  " if result.skipped_bytes else f"{passage.n:>5}  ")
     if result.skipped_bytes:
         yield "this is the end of a long transcript; use --from 1 or --find TEXT to read the rest"
+    elif result.status != "unfinished" and not result.total:
+        yield "there is no transcript: the agent printed nothing, or `waggle clean` removed it"
     elif not result.passages:
         yield "no passages match" if result.total else "the agent has not printed anything yet"
     elif result.before or result.after:

@@ -435,7 +435,7 @@ def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
     verdict = candidate.verdict
     if is_from_queue and verdict is not None:  # the queue excuses tests that fail on the target
         return verdict.is_accepted or verdict.awaits_review
-    return not has_failed(candidate)
+    return not has_failed(candidate) and not (verdict and verdict.is_untested)
 
 
 def _list_changed_lines(repository: Repository, old: str, new: str) -> list[str]:

@@ -16,7 +16,7 @@ from waggle.git.remote import normalize_url
 from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git, GitFailedError
 from waggle.git.transport import classify_push_failure
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import push_errors, remote_branches
 from waggle.workqueue.integration.branch import parse_landed_candidates
@@ -47,8 +47,9 @@ class WorkSettings(TestOptions, frozen=True, kw_only=True):
 
 
 def load_settings(store_dir: str) -> WorkSettings | None:
-    """Return the settings of the last local worker, or None if none has run."""
-    return read_cache_file(f"{store_dir}/{_SETTINGS_FILE}", WorkSettings)
+    """Return the settings of the last local worker, or None if none has run. Raise `damaged`."""
+    remedy = "run `waggle work` with its earlier options, such as --onto and --test"
+    return read_saved_file(f"{store_dir}/{_SETTINGS_FILE}", WorkSettings, remedy)
 
 
 def save_settings(store_dir: str, settings: WorkSettings) -> None:
