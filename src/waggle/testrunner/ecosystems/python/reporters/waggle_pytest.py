@@ -59,6 +59,8 @@ def collect_canaries(session):
         test_function = expected(test_function) if function is failing_canary else test_function
         setattr(module.obj, test_function.__name__, test_function)
         items.append(list(module._genfunctions(test_function.__name__, test_function)))  # noqa: SLF001 - as pytest's collection does
+    for item in items[1] + items[2]:
+        item.repr_failure = repr  # Their tracebacks would take a third of a short run to format.
     return items[0] + items[1], items[2]
 
 
