@@ -120,6 +120,8 @@ class Recorder:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Any:  # noqa: ANN401
         """Record the outcome of the call, or of a setup or teardown that failed."""
+        # Nobody reads the tracebacks, and formatting them takes a fifth of a run.
+        item.repr_failure = repr  # type: ignore[method-assign, assignment]
         report = yield
         if report.when == "call" or report.failed:
             fields = self.watch.seen(item, call) if self.watch is not None else {}
