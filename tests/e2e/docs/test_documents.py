@@ -69,6 +69,7 @@ class ShellSession:
             "USER": "you",
             "PYTHONDONTWRITEBYTECODE": "1",
             "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",  # a reader has none of this project's plugins
+            "PYTEST_ADDOPTS": "-p no:unraisableexception",  # its garbage collections are slow
             "PS1": "",
         }
 

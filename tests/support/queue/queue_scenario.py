@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sys
+
 from tests.support.race.workspace import Workspace
 
-TEST = "python3 -B -m unittest discover -s tests -t ."
+TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
 QUESTION = "Which currency?\n<b>EUR</b> or \x1b[31mUSD, " + "given the old invoices " * 8 + "END"
 PROJECT = {
     "tests/__init__.py": "",

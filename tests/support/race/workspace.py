@@ -24,6 +24,7 @@ from waggle.cli.main import run_command_line
 from waggle.git.locate import find_repository
 from waggle.space import LocalSpace
 from waggle.state.registry import FOLDS
+from waggle.testrunner import flaky
 
 WAIT_TIMEOUT_S = 90.0
 """The time limit for an expected event, far more than a loaded machine needs."""
@@ -91,6 +92,7 @@ class Workspace:
             "WAGGLE_WRITABLE": str(self.marks),
             "WAGGLE_READABLE": str(self.agents),
             "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTEST_ADDOPTS": "-p no:unraisableexception",  # its garbage collections are slow
         }
         self._started: list[subprocess.Popen[str]] = []
         for subdir in (self.repo_root, self.agents, self.marks):
@@ -288,7 +290,8 @@ class Workspace:
 class InProcessWorkspace(Workspace):
     """A workspace whose commands run in this process, through the program's entry point.
 
-    That saves a third of a second per command. `start` still starts a subprocess.
+    That saves a third of a second per command. `start` still starts a subprocess. A failed test is
+    rerun only once, because further reruns would be more than half of all test runs.
     """
 
     def __init__(
@@ -317,6 +320,7 @@ class InProcessWorkspace(Workspace):
         with self._monkeypatch.context() as patch:
             patch.chdir(cwd or self.repo_root)
             patch.setattr(sys, "argv", ["waggle", *args])
+            patch.setattr(flaky, "SELECTED_RERUNS_MAX", 1)
             for name in [name for name in os.environ if name.startswith("WAGGLE_")]:
                 patch.delenv(name)
             for name, text in {**self.env, **(env or {})}.items():
