@@ -24,6 +24,7 @@ BOT_SCOPES = {
     "no_issue_scope": ("write:repository", "read:user"),
     "read_only": ("read:issue", "read:repository", "read:user"),
 }
+ENVIRONMENT = {"USER": "nobody", "GOGC": "400"}
 SETTINGS = """\
 RUN_MODE = prod
 [server]
@@ -39,6 +40,7 @@ DB_TYPE = sqlite3
 PATH = {directory}/gitea.db
 SQLITE_JOURNAL_MODE = WAL
 SQLITE_TIMEOUT = 120000
+MAX_IDLE_CONNS = 16
 [security]
 INSTALL_LOCK = true
 DISABLE_WEBHOOKS = true
@@ -57,6 +59,8 @@ ENABLE_FEDERATED_AVATAR = false
 [repository]
 DISABLE_MIGRATIONS = true
 DEFAULT_BRANCH = main
+[git.config]
+core.hooksPath = {directory}/hooks
 [mirror]
 ENABLED = false
 [mailer]
@@ -84,23 +88,25 @@ LEVEL = Warn
 HOOK = """\
 #!/bin/sh
 refs=$(cat)
-passed=$0.passed.$GITEA_PUSHER_NAME
+[ "$GITEA_INTERNAL_PUSH" = true ] && exit 0
+hook=hooks/${0##*/}
+passed=$hook.passed.$GITEA_PUSHER_NAME
 if echo "$refs" | grep -qv ' refs/waggle'; then passed=/dev/null
 elif [ -e "$passed" ]; then exit 0
 fi
-echo "$refs" | GOGC=off "$0.d/gitea" && : > "$passed"
+echo "$refs" | GOGC=off "$hook.d/gitea" && : > "$passed"
 """
 """Runs Gitea's hook for every push of a branch or tag, but only for a user's first push of logs.
 
-Each call starts Gitea again, and for other refs it only checks that the user may write.
+Each call starts Gitea again, and for other refs it only checks that the user may write. It ignores
+Gitea's own pushes, and the `update` hook, which is left out, only guards refs/pull.
 """
 
 
 class GiteaServer:
     """A running Gitea with the users of `ForgeWorld`."""
 
-    def __init__(self, url: str, client: httpx.Client, directory: Path) -> None:
-        self._directory = directory
+    def __init__(self, url: str, client: httpx.Client) -> None:
         self.url = url
         self._client = client
         for login in (OWNER, REVIEWER, BOT, OUTSIDER):
@@ -130,14 +136,18 @@ class GiteaServer:
     def create_repository(self, name: str) -> None:
         """Create a repository of the owner's that has one commit."""
         self.call(OWNER, "POST", "/user/repos", {"name": name, "auto_init": True})
-        hooks = self._directory / "data" / "gitea-repositories" / OWNER / f"{name}.git" / "hooks"
-        (hooks / "update").unlink(missing_ok=True)  # it only guards refs/pull
-        for hook in ("pre-receive", "post-receive"):
-            (hooks / hook).write_text(HOOK)
 
     def _create_bot_token(self, kind: str) -> str:
         body = {"name": kind, "scopes": BOT_SCOPES[kind]}
         return str(self.call(BOT, "POST", f"/users/{BOT}/tokens", body)["sha1"])
+
+
+def _write_hooks(directory: Path) -> None:
+    directory.mkdir()
+    for name in ("pre-receive", "post-receive"):
+        (directory / name).write_text(HOOK)
+    for path in (directory, *directory.iterdir()):
+        path.chmod(0o755)
 
 
 def _kill_process_group(process: subprocess.Popen[bytes]) -> None:
@@ -157,9 +167,10 @@ def run_gitea(program: str) -> Iterator[GiteaServer]:
         port = listener.getsockname()[1]
         settings, log = directory / "app.ini", directory / "output.log"
         settings.write_text(SETTINGS.format(port=port, directory=directory))
+        _write_hooks(directory / "hooks")
         options: dict[str, Any] = {
             "cwd": directory,
-            "env": {"HOME": str(directory), "USER": "nobody", "PATH": os.environ["PATH"]},
+            "env": {**ENVIRONMENT, "HOME": str(directory), "PATH": os.environ["PATH"]},
             "stdout": stack.enter_context(log.open("wb")),
             "stderr": subprocess.STDOUT,
         }
@@ -181,7 +192,7 @@ def run_gitea(program: str) -> Iterator[GiteaServer]:
         listener.close()
         client = stack.enter_context(httpx.Client(trust_env=False, timeout=None))  # noqa: S113 - pytest has a timeout
         try:
-            server = GiteaServer(f"http://127.0.0.1:{port}", client, directory)
+            server = GiteaServer(f"http://127.0.0.1:{port}", client)
         except httpx.TransportError as error:
             raise AssertionError(log.read_text()) from error
         yield server
