@@ -84,8 +84,9 @@ def delete_ledger(devices: Devices) -> None:
 
 
 def test_mirror_push_blocks_effects_until_restore(
-    devices: Devices, external_system: ExternalSystem
+    devices: Devices, external_system: ExternalSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("waggle.git.transport.HOST_LAG_S", 0)
     first, second = devices.add(), devices.add()
     external_system.run_effect(first)
     second.ledger.fetch_values("")

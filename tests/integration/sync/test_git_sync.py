@@ -352,7 +352,10 @@ def test_logs_can_be_stored_under_the_branch_prefix(world: World, hub: Path) -> 
     assert (remote_report.received, remote_report.findings) == ({space_a.replica: 1}, ())
 
 
-def test_host_that_accepts_but_hides_logs_is_reported(world: World, hub: Path) -> None:
+def test_host_that_accepts_but_hides_logs_is_reported(
+    world: World, hub: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("waggle.git.transport.HOST_LAG_S", 0)
     space_a = world.open_space("one")
     world.git(hub, "config", "uploadpack.hideRefs", "refs/waggle")
     world.add_task(space_a)

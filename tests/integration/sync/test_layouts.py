@@ -64,7 +64,10 @@ def test_leftover_probe_branch_is_reported_if_deletion_is_denied(world: World) -
     assert leftover_ref in leftover.what
 
 
-def test_host_that_accepts_refs_but_hides_them(world: World) -> None:
+def test_host_that_accepts_refs_but_hides_them(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("waggle.git.transport.HOST_LAG_S", 0)
     hub = create_bare_repo(world.directory / "hub.git")
     world.git(hub, "config", "uploadpack.hideRefs", "refs/waggle")
     (diagnosis,) = diagnose_hub(world, hub)

@@ -23,6 +23,12 @@ def forge(world: World) -> MemoryForge:
     return MemoryForge(world.directory / "forge.git")
 
 
+@pytest.fixture(autouse=True)
+def skip_host_lag(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Do not wait for the lease's ledger to appear on a remote that never had it."""
+    monkeypatch.setattr("waggle.git.transport.HOST_LAG_POLLS", 1)
+
+
 def list_titles(device: Device) -> list[str]:
     tasks = device.open_round().take_snapshot().queue.tasks.values()
     return sorted(task.title for task in tasks if not task.dropped)
