@@ -30,7 +30,14 @@ ROOT = Path(__file__).resolve().parent.parent
 FILE = ROOT / "tests" / "behavior.txt"
 CALLS_FILE = ROOT / "tests" / "behavior_calls.txt"
 
-LIBRARIES = ("click", "cryptography.hazmat.primitives.serialization", "pygit2", "threading")
+LIBRARIES = (
+    "click",
+    "cryptography.hazmat.primitives.serialization",
+    "encodings.utf_8_sig",
+    "pygit2",
+    "threading",
+    "tomllib",
+)
 NOT_PRELOADED = re.compile(r"\.(api|ecosystems|web)\b")
 """Matches the packages that the calls do not need, or that contain scripts."""
 ENUM_FIELDS = frozenset({"code", "decision", "event", "happened", "kind", "state", "status"})

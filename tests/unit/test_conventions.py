@@ -8,14 +8,13 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
+
+from tests.support.source_tree import SOURCE, list_nodes_by_module
 
 import waggle
 from waggle.errors import ERROR_KINDS
 
-ROOT = Path(__file__).resolve().parents[2]
-SOURCE = ROOT / "src" / "waggle"
 MODULES = sorted(SOURCE.rglob("*.py"))
 MODULE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
@@ -28,18 +27,12 @@ def get_relative_name(path: Path) -> str:
     return path.relative_to(SOURCE).as_posix()
 
 
-@cache
-def parse_module(path: Path) -> ast.Module:
-    return ast.parse(path.read_text(encoding="utf-8"))
-
-
-@cache
-def list_nodes() -> list[tuple[Path, ast.AST]]:
-    return [(path, node) for path in MODULES for node in ast.walk(parse_module(path))]
+def iter_nodes() -> Iterator[tuple[Path, ast.AST]]:
+    return ((path, node) for path, nodes in list_nodes_by_module().items() for node in nodes)
 
 
 def iter_functions() -> Iterator[tuple[str, Function]]:
-    for path, node in list_nodes():
+    for path, node in iter_nodes():
         if isinstance(node, Function):
             yield f"{get_relative_name(path)}:{node.name}", node
 
@@ -89,7 +82,7 @@ def is_silent(statement: ast.stmt) -> bool:
 def find_swallowed_exceptions(path: Path) -> Iterator[str]:
     """Yield handlers that catch everything, or that ignore an error without a comment."""
     rows = path.read_text(encoding="utf-8").splitlines()
-    for node in ast.walk(parse_module(path)):
+    for node in list_nodes_by_module()[path]:
         if isinstance(node, ast.ExceptHandler):
             lines = rows[node.lineno - 1 : node.end_lineno]
             if node.type is None:
@@ -121,7 +114,7 @@ def test_no_exception_is_swallowed() -> None:
 
 def iter_raised_codes() -> Iterator[tuple[str, str]]:
     """Yield (location, code) for every error that is created with a literal code."""
-    for path, node in list_nodes():
+    for path, node in iter_nodes():
         if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("WaggleError"):
             first = node.args[0] if node.args else None
             if isinstance(first, ast.Constant):
@@ -151,7 +144,7 @@ def join_string_literals(node: ast.AST) -> str:
 
 def iter_next_steps() -> Iterator[tuple[str, str]]:
     """Yield (location, text) for the next step of every error and diagnosis."""
-    for path, node in list_nodes():
+    for path, node in iter_nodes():
         if isinstance(node, ast.Call):
             function = ast.unparse(node.func)
             if function.endswith("Error") and len(node.args) >= 3:
@@ -191,7 +184,7 @@ def find_nondeterministic_calls(path: Path) -> Iterator[str]:
 
     `secrets` may also name a waggle module, so the import decides.
     """
-    for node in ast.walk(parse_module(path)):
+    for node in list_nodes_by_module()[path]:
         if isinstance(node, ast.Attribute):
             text = ast.unparse(node)
             if text in WALL_CLOCK | MONOTONIC | RANDOM:
@@ -228,7 +221,7 @@ def iter_command_lines() -> Iterator[tuple[str, str]]:
 
     Arguments for git are tuples, so `git grep` is not among them.
     """
-    for path, node in list_nodes():
+    for path, node in iter_nodes():
         if isinstance(node, ast.List) and len(node.elts) > 1:
             program, argument = node.elts[:2]
             is_option = isinstance(argument, ast.Starred) or ast.unparse(argument).startswith("'-")
@@ -290,7 +283,7 @@ TASK_QUERY_MODULES = ("state/fields.py", "state/task_lists.py", "state/duplicate
 
 def join_code_strings(path: Path) -> str:
     """Return the string literals of a module, without its docstrings."""
-    nodes = list(ast.walk(parse_module(path)))
+    nodes = list_nodes_by_module()[path]
     docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
     return "\n".join(
         str(node.value)

@@ -9,30 +9,29 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache
 from importlib.util import resolve_name
-from pathlib import Path
 
 import pytest
+from tests.support.source_tree import SOURCE, list_nodes_by_module
 
 from waggle import shapes
 
-SOURCE = Path(__file__).resolve().parents[2] / "src"
 FORGE_DRIVERS = "waggle.forge.drivers."
 """Their response types are named as in each forge's API."""
 
 
 @cache
-def parse_modules() -> dict[str, ast.Module]:
-    """Return every module by its name. A package is called `package.__init__`."""
+def parse_modules() -> dict[str, list[ast.AST]]:
+    """Return the nodes of every module by its name. A package is called `package.__init__`."""
     return {
-        ".".join(path.relative_to(SOURCE).with_suffix("").parts): ast.parse(path.read_bytes())
-        for path in SOURCE.glob("waggle/**/*.py")
+        ".".join(path.relative_to(SOURCE.parent).with_suffix("").parts): nodes
+        for path, nodes in list_nodes_by_module().items()
     }
 
 
 def iter_imported_modules(module: str) -> Iterator[str]:
     """Yield the waggle modules that `module` imports, even in a function or only for types."""
     modules = parse_modules()
-    for node in ast.walk(modules[module]):
+    for node in modules[module]:
         if isinstance(node, ast.Import | ast.ImportFrom):
             for alias in node.names:
                 names = [alias.name]
@@ -53,8 +52,8 @@ def test_imports_have_no_cycles() -> None:
 def test_class_names_are_unique() -> None:
     classes = set[str]()
     modules_by_name = defaultdict[str, set[str]](set)
-    for module, tree in parse_modules().items():
-        for node in [] if module.startswith(FORGE_DRIVERS) else tree.body:
+    for module, (tree, *_) in parse_modules().items():
+        for node in [] if module.startswith(FORGE_DRIVERS) else ast.iter_child_nodes(tree):
             match node:
                 case ast.ClassDef(name=name):
                     classes.add(name)

@@ -5,14 +5,12 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
+from tests.support.source_tree import SOURCE, list_nodes_by_module
 
-import waggle
 from waggle.clients import CLIENTS, CLIENTS_BY_NAME
 
-SOURCE = Path(waggle.__file__).parent
 CLIENT_MODULES = {f"clients/{name.replace('-', '_')}.py" for name in CLIENTS_BY_NAME}
 EXEMPT = {
     "clients/__init__.py",
@@ -34,9 +32,8 @@ EXAMPLE = re.compile(r"\bwaggle [a-z]+ ")
 """Matches an example of a command line, which has to name some agent."""
 
 
-def iter_mentions(source: str) -> Iterator[str]:
-    """Yield the names, strings and comparisons in `source` that refer to a client."""
-    nodes = list(ast.walk(ast.parse(source)))
+def iter_mentions(nodes: list[ast.AST]) -> Iterator[str]:
+    """Yield the names, strings and comparisons among `nodes` that refer to a client."""
     docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
     for node in nodes:
         if isinstance(node, ast.Compare):
@@ -51,8 +48,8 @@ def iter_mentions(source: str) -> Iterator[str]:
 
 def test_only_its_module_and_the_registry_name_a_client() -> None:
     mentions = {
-        name: list(iter_mentions(path.read_text(encoding="utf-8")))
-        for path in SOURCE.rglob("*.py")
+        name: list(iter_mentions(nodes))
+        for path, nodes in list_nodes_by_module().items()
         if (name := path.relative_to(SOURCE).as_posix()) not in CLIENT_MODULES | EXEMPT
     }
     assert {name: found for name, found in mentions.items() if found} == {}
@@ -68,7 +65,7 @@ def test_only_its_module_and_the_registry_name_a_client() -> None:
     ],
 )
 def test_mention_of_a_client_is_found(source: str) -> None:
-    assert list(iter_mentions(source))
+    assert list(iter_mentions(list(ast.walk(ast.parse(source)))))
 
 
 def test_every_client_has_its_own_module() -> None:
