@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
+from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.private_refs import list_private_refs
 from waggle.git.subprocess_git import MissingObjectError, TooLargeError
 from waggle.log.chain import Head, Link, Refusal, make_initial_head, parse_lines_until_invalid
@@ -25,11 +26,11 @@ from waggle.log.segment import CONTENT_DIR
 from waggle.log.statements import find_rejection_reason
 from waggle.logstore import fork_proofs
 from waggle.logstore.archive import ArchiveReader
-from waggle.logstore.commit import LOG_REFS
 from waggle.logstore.segments import SegmentReader
 from waggle.space import LocalSpace
 from waggle.store.journal import Journal
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX, is_in_future
+from waggle.utils.grouping import group_pairs
 from waggle.utils.ids import is_replica_id
 from waggle.utils.model import Model
 from waggle.utils.text import format_count
@@ -224,17 +225,15 @@ class _Verifier:
     def _read_log_and_fork_refs(self) -> tuple[dict[str, str], dict[str, list[str]]]:
         """Return each replica's log ref or archived segment, and the refs that keep forks."""
         refs = self.archives.read_local_logs(self.space)
-        prefix = f"{LOG_REFS}/{self.space}/"
+        prefix = f"{LOG_REF_PREFIX}/{self.space}/"
         for name, oid in self.objects.refs.list_refs(prefix).items():
             replica = name.removeprefix(prefix)
             if is_replica_id(replica):
                 refs[replica] = oid
             else:
                 self.report.add(replica, 0, f"{name} does not name a device", "note")
-        forks: dict[str, list[str]] = {}
-        for name, oid in list_private_refs(self.objects.refs, "fork", self.space).items():
-            forks.setdefault(name.split(",")[2], []).append(oid)
-        return refs, forks
+        forks = list_private_refs(self.objects.refs, "fork", self.space)
+        return refs, group_pairs((name.split(",")[2], oid) for name, oid in forks.items())
 
     def _read_tips(self) -> dict[str, list[str]]:
         """Return the newest segments of each log, starting with that of its longest history."""

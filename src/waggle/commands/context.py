@@ -39,6 +39,7 @@ from waggle.utils.parsing import (
     read_limited,
 )
 from waggle.utils.text import shorten_id
+from waggle.utils.user_dirs import get_cache_dir, get_home_dir
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -85,8 +86,7 @@ class Durable(Model, frozen=True, kw_only=True):
 
 def get_worktrees_dir(environ: Mapping[str, str]) -> str:
     """Return the directory for agent and test worktrees, which may not exist yet."""
-    home = environ.get("HOME") or os.path.expanduser("~")
-    cache = environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache")
+    cache = get_cache_dir(environ)
     configured = environ.get("WAGGLE_WORKTREES")
     return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
 
@@ -270,7 +270,7 @@ class Context:
         from waggle.testrunner.command_paths import make_command_portable
 
         roots = self.repository.work_tree, self.cwd_repository.work_tree
-        home = self.environ.get("HOME") or os.path.expanduser("~")
+        home = get_home_dir(self.environ)
         up = os.path.relpath(os.curdir, directory or os.curdir)
         return make_command_portable(command, tuple(filter(None, roots)), home, relative_root=up)
 

@@ -19,6 +19,7 @@ from waggle.errors import WaggleError
 from waggle.git.libgit2 import Objects
 from waggle.git.pack import Pack
 from waggle.git.subprocess_git import Git, GitFailedError
+from waggle.utils.grouping import group_pairs
 
 MERGE_TREE_VERSION_MIN = (2, 38)
 """The first version of git that has `merge-tree --write-tree`."""
@@ -181,10 +182,8 @@ def _add_commit(pack: Pack, tree: str, parent_line: str, message: str) -> str:
 
 def _parse_merge_outcome(status: int, tree: str, stages: bytes, messages: bytes) -> MergeOutcome:
     """Parse the unmerged index entries and the messages of a merge."""
-    modes = dict[str, list[bytes]]()
-    for record in stages.split(b"\0"):
-        if match := _STAGE.fullmatch(record):
-            modes.setdefault(match[3].decode(errors="surrogateescape"), []).append(match[1][:3])
+    matches = filter(None, map(_STAGE.fullmatch, stages.split(b"\0")))
+    modes = group_pairs((row[3].decode(errors="surrogateescape"), row[1][:3]) for row in matches)
     only_content = bool(modes) and all(kinds == [b"100"] * 3 for kinds in modes.values())
     return MergeOutcome(
         tree=tree,

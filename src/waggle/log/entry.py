@@ -37,6 +37,9 @@ Percent = Annotated[int, Meta(ge=0, le=100)]
 TextHash = Annotated[str, Meta(pattern="^[0-9a-f]{32}\\Z")]
 """The hash of a task's text; see agents/runs/task_text.py."""
 Count = Annotated[int, Meta(ge=0, le=2**53)]
+Millis = Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
+"""Milliseconds since 1970, according to the writer's wall clock."""
+ShortText = Annotated[str, Meta(max_length=1024)]
 LeaseSeconds = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
 """The number of seconds after which a membership expires unless it is renewed."""
 ExitStatus = Annotated[int, Meta(ge=-1024, le=2**32)]

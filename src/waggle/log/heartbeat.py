@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Id, LeaseSeconds, Name, encode_canonical
+from waggle.log.entry import Id, LeaseSeconds, Millis, Name, encode_canonical
 from waggle.log.signed_lines import (
     PublicKey,
     ReplicaId,
@@ -27,7 +27,7 @@ from waggle.log.signed_lines import (
     build_signature_prefix,
     verify_replica_signature,
 )
-from waggle.utils.clock import DRIFT_MS_MAX, MILLIS_MAX, SPACE_CHARS_MAX
+from waggle.utils.clock import DRIFT_MS_MAX, SPACE_CHARS_MAX
 from waggle.utils.ids import derive_replica_id, is_hex
 from waggle.utils.parsing import decode_json
 
@@ -46,8 +46,6 @@ _SIGNATURE_DOMAIN = b"waggle/1 beats\0"
 
 SpaceName = Annotated[str, Meta(min_length=1, max_length=SPACE_CHARS_MAX)]
 Counter = Annotated[int, Meta(ge=1, le=COUNTER_MAX)]
-Millis = Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
-"""Milliseconds since 1970, according to the writer's wall clock."""
 Note = Annotated[str, Meta(max_length=NOTE_CHARS_MAX)]
 
 

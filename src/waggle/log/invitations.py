@@ -13,9 +13,8 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count
+from waggle.log.entry import Body, Count, Millis
 from waggle.log.statements import SignatureText, SignedStatement, find_rejection_reason
-from waggle.utils.clock import MILLIS_MAX
 from waggle.utils.ids import REPLICA_CHARS
 
 if TYPE_CHECKING:
@@ -29,7 +28,6 @@ _CERTIFICATE_NAMESPACE = "waggle-enroll"
 
 PoolName = Annotated[str, Meta(pattern=f"^{POOL_PATTERN}\\Z")]
 ReplicaId = Annotated[str, Meta(pattern=f"^[0-9a-f]{{{REPLICA_CHARS}}}\\Z")]
-Millis = Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
 
 
 class Invite(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):

@@ -26,6 +26,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.errors import DamagedError, WaggleError
+from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.private_refs import format_private_ref
 from waggle.git.repo import Repo
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, GitFailedError, MissingObjectError
@@ -95,7 +96,6 @@ def _read_line_set(path: str) -> set[str] | None:
         return None  # created when the first keys are written
 
 
-LOG_REFS = "refs/waggle"
 CRASH_POINTS = ("plan", "planned", "objects", "ref", "sealed", "trim", "trimmed")
 """The points at which a crash can happen, in order. The tests crash at each one."""
 
@@ -155,7 +155,7 @@ class PreparedTip(Struct, frozen=True):
 
 
 def format_log_ref(space: str, replica: str) -> str:
-    return f"{LOG_REFS}/{space}/{replica}"
+    return f"{LOG_REF_PREFIX}/{space}/{replica}"
 
 
 class JournalCommitter:

@@ -82,8 +82,8 @@ def verify_proof(log: LogKey, proof: ForkProof) -> None:
             raise ValueError("its lines do not lead to the signed head")
 
 
-def save_proof(journal: Journal, log: LogKey, proof: ForkProof) -> bool:
-    """Durably store `proof` unless the log has one. Return whether it has one afterwards.
+def save_proof(journal: Journal, log: LogKey, proof: ForkProof) -> None:
+    """Durably store `proof` unless the log has one or there is no room for it.
 
     When the table is full, proofs for logs that are not in git are evicted, since anyone can create
     any number of those. Errors are the same as for `Journal.transaction`.
@@ -93,12 +93,10 @@ def save_proof(journal: Journal, log: LogKey, proof: ForkProof) -> bool:
     with journal.transaction() as db:
         db.execute(_SCHEMA)
         if db.execute("SELECT 1 FROM proof WHERE space=? AND replica=?", log).fetchone():
-            return True
+            return
         (count,) = db.execute("SELECT count(*) FROM proof").fetchone()
-        if count >= PROOFS_MAX and not _evict_unknown_log_proof(journal, db):
-            return False
-        db.execute("INSERT INTO proof VALUES(?,?,?,?)", (*log, proof.seq, data))
-    return True
+        if count < PROOFS_MAX or _evict_unknown_log_proof(journal, db):
+            db.execute("INSERT INTO proof VALUES(?,?,?,?)", (*log, proof.seq, data))
 
 
 def _drop_oversized_lines(side: ForkSide) -> ForkSide:

@@ -36,9 +36,8 @@ SIGNING_KEYS_MAX = 1 << 16
 
 
 class Segment(Struct, frozen=True):
-    """A log segment as stored in git: its commit id, statement and raw lines."""
+    """A log segment as stored in git: its statement and raw lines."""
 
-    oid: str
     statement: SegmentStatement
     lines: list[bytes]
 
@@ -74,7 +73,7 @@ class SegmentReader:
             )
         except ValueError as error:
             raise InvalidSegmentError(f"log segment {oid[:12]}: {error}") from error
-        return Segment(oid, statement, lines)
+        return Segment(statement, lines)
 
     def get_signing_key(self, oid: str) -> str:
         """Return the one-line public key that signed an already verified segment."""

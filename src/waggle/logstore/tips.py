@@ -15,12 +15,12 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.private_refs import format_private_ref, list_private_refs
 from waggle.git.repo import Repo
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.chain import Head, Refusal, make_initial_head
 from waggle.logstore.archive import ArchiveReader
-from waggle.logstore.commit import LOG_REFS
 from waggle.logstore.segments import InvalidSegmentError, MissingObjectRefusal, SegmentReader
 from waggle.store.journal import Journal, Tip
 from waggle.utils.ids import is_replica_id
@@ -212,7 +212,7 @@ def advance_tips_from_local_refs(
         moves.add(update)
         findings += update.findings
     moves.flush()
-    prefix = f"{LOG_REFS}/{space}/"
+    prefix = f"{LOG_REF_PREFIX}/{space}/"
     for name, oid in logs.objects.refs.list_refs(prefix).items():
         replica = name.removeprefix(prefix)
         if not is_replica_id(replica):

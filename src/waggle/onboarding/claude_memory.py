@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from waggle.onboarding.installer import read_text_file, resolve_work_tree_path, write_or_delete_file
 from waggle.onboarding.jsonc import JsonSetting
 from waggle.onboarding.managed_blocks import MarkedLines
+from waggle.utils.user_dirs import get_home_dir
 
 MEMORY_DIR = "claude-memory"
 SETTINGS_FILE = ".claude/settings.local.json"
@@ -28,7 +29,7 @@ _GIT_EXCLUDES = MarkedLines(
 
 def get_default_memory_dir(work_tree: str, environ: Mapping[str, str]) -> str:
     """Return the directory in which Claude Code keeps a repository's memory by default."""
-    home = environ.get("HOME") or os.path.expanduser("~")
+    home = get_home_dir(environ)
     config_dir = environ.get("CLAUDE_CONFIG_DIR") or os.path.join(home, ".claude")
     return os.path.join(
         config_dir, "projects", derive_project_name(os.path.realpath(work_tree)), "memory"

@@ -9,16 +9,22 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent, TextHash
+from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent, ShortText, TextHash
 from waggle.ranking.verdicts import Verdict, store_verdict
 from waggle.utils.ids import require_unique_match
-from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
+from waggle.utils.sqlite import query_int
+from waggle.view.view import (
+    Tables,
+    build_name_id_sql,
+    build_name_join_sql,
+    decode_json_strings,
+    encode_json_array,
+)
 
 ATTACHED_COMMITS_MAX = 500
 HELD_FOR_MAX = 64
 MESSAGE_CHARS_MAX = 4096
 Text = Annotated[str, Meta(max_length=16 * 1024)]
-ShortText = Annotated[str, Meta(max_length=1024)]
 ContentDigest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
 
 
@@ -271,8 +277,7 @@ def read_summary(db: sqlite3.Connection, candidate: str) -> str:
 
 
 def count_for_task(db: sqlite3.Connection, task: str) -> int:
-    (total,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
-    return int(total)
+    return query_int(db, "SELECT count(*) FROM candidate WHERE task=?", task)
 
 
 def get_latest_time(db: sqlite3.Connection, task: str, replicas: Iterable[str]) -> int:
@@ -443,22 +448,17 @@ def list_for_task(
             family,
             (
                 *fields,
-                () if flags == "[]" else _decode_strings(flags),
-                () if denied_hosts == "[]" else _decode_strings(denied_hosts),
+                () if flags == "[]" else decode_json_strings(flags),
+                () if denied_hosts == "[]" else decode_json_strings(denied_hosts),
             ),
         )
         for number, author, family, flags, denied_hosts, *fields in rows
     ]
 
 
-_decode_strings = msgspec.json.Decoder(tuple[str, ...]).decode
-
-
 class LandableCandidate(Struct, frozen=True):
     """A candidate that can be merged into the integration branch."""
 
-    number: int
-    author_number: int
     id: str
     task: str
     author: str
@@ -481,7 +481,7 @@ def list_landable(
 ) -> list[LandableCandidate]:
     """Return the candidates of trusted replicas that have both a commit and a base."""
     rows = db.execute(
-        f"""SELECT c.n, c.author, c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
+        f"""SELECT c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
         c.person, c.review, c.repeats, c.message, c.held_for
         FROM candidate c {build_name_join_sql("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
@@ -489,7 +489,7 @@ def list_landable(
         ORDER BY c.at, c.id""",
         (encode_json_array(trusted_replicas),),
     )
-    return [LandableCandidate(*row[:-1], _decode_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
+    return [LandableCandidate(*row[:-1], decode_json_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
 
 
 def count_untrusted_worker_candidates(

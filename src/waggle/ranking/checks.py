@@ -9,10 +9,11 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id
-from waggle.ranking.candidates import ContentDigest, ShortText
+from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, ShortText
+from waggle.ranking.candidates import ContentDigest
 from waggle.store.identity import RACE_AGENT_NAME
 from waggle.utils.clock import TAIL_BYTES_MAX
+from waggle.utils.grouping import group_pairs
 from waggle.view.view import (
     Tables,
     build_name_id_sql,
@@ -183,10 +184,8 @@ def read_non_author_checks(
 
     `authors` maps candidate numbers to author numbers.
     """
-    results: dict[int, list[CheckResult]] = {}
-    for candidate, *row in db.execute(_SELECT_CHECKS, (encode_json_object(authors),)):
-        results.setdefault(candidate, []).append(CheckResult(*row))
-    return results
+    rows = db.execute(_SELECT_CHECKS, (encode_json_object(authors),))
+    return group_pairs((candidate, CheckResult(*row)) for candidate, *row in rows)
 
 
 def read_test_runs(

@@ -12,8 +12,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, Id, Percent
-from waggle.ranking.candidates import ShortText
+from waggle.log.entry import Body, Count, Entry, Id, Percent, ShortText
 from waggle.utils.model import Model
 from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 

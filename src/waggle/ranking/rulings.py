@@ -11,6 +11,8 @@ from msgspec import Struct
 from waggle.log.entry import Entry, Id
 from waggle.log.statements import SignedStatement
 from waggle.ranking.candidates import Text
+from waggle.utils.grouping import group_pairs
+from waggle.utils.sqlite import query_int
 from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 
@@ -168,12 +170,12 @@ def get_rejection_times(db: sqlite3.Connection) -> dict[str, int]:
 
 def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:
     """Return the time of the latest decision on a task in milliseconds, or 0 if there is none."""
-    row = db.execute(
+    return query_int(
+        db,
         "SELECT max(made) FROM (SELECT made FROM ruling WHERE task = ?1"
         " UNION ALL SELECT made FROM verdict WHERE task = ?1)",
-        (task,),
-    ).fetchone()
-    return int(row[0] or 0)
+        task,
+    )
 
 
 class PastDecision(Struct, frozen=True):
@@ -186,12 +188,9 @@ class PastDecision(Struct, frozen=True):
 
 def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[PastDecision]]:
     """Return the decisions that were logged up to the timestamp `until` by task, oldest first."""
-    decisions: dict[str, list[PastDecision]] = {}
     query = """SELECT task, candidate, rejects, made FROM past_decision WHERE at <= ?
       ORDER BY made, rejects, id"""
-    for task, *fields in db.execute(query, (until,)):
-        decisions.setdefault(task, []).append(PastDecision(*fields))
-    return decisions
+    return group_pairs((task, PastDecision(*row)) for task, *row in db.execute(query, (until,)))
 
 
 def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
+from waggle.utils.grouping import group_pairs
 from waggle.utils.text import format_count
 
 LISTED_GROUPS_MAX = 3
@@ -105,9 +106,7 @@ def describe_support(
     """Describe which of the task's voter groups support a candidate, and how many reject it."""
     weights = track_records.weights.approvals
     order = sorted(pro.values(), key=lambda item: (-weights[item[0].number], item[0].key))
-    names: dict[str, list[str]] = {}
-    for item in group:
-        names.setdefault(item.group.key, []).append(item.name)
+    names = group_pairs((item.group.key, item.name) for item in group)
     named = [
         format_group_name(voter_group, names.get(voter_group.key, ()), n)
         for voter_group, n, _ in order[:LISTED_GROUPS_MAX]

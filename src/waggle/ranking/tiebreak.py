@@ -16,11 +16,11 @@ from typing import ClassVar
 import msgspec
 from msgspec import Struct
 
-from waggle.log.entry import Body, Entry, Id
+from waggle.log.entry import Body, Entry, Id, ShortText
 from waggle.log.statements import SignedStatement
-from waggle.ranking.candidates import ShortText
 from waggle.ranking.checks import NEVER
 from waggle.utils.grouping import group_by
+from waggle.utils.sqlite import query_int
 from waggle.view.view import (
     Tables,
     build_name_id_sql,
@@ -151,8 +151,7 @@ def fold_values_and_answers(
 
 def get_latest_answer_time(db: sqlite3.Connection, task: str) -> int:
     """Return the time of a task's latest answer in milliseconds, or 0 if there is none."""
-    row = db.execute("SELECT max(made) FROM answer WHERE task = ?", (task,)).fetchone()
-    return int(row[0] or 0)
+    return query_int(db, "SELECT max(made) FROM answer WHERE task = ?", task)
 
 
 def is_answered(db: sqlite3.Connection, task: str, call: str, device: str) -> bool:

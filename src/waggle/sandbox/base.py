@@ -16,6 +16,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox.host_settings import HostSettings
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.utils.user_dirs import get_home_dir
 from waggle.worktree.run_dirs import Worktree, remove_run_dir
 
 BackendName = Literal["bubblewrap", "seatbelt", "container", "copies", "none"]
@@ -111,7 +112,7 @@ class Sandbox(abc.ABC):
         """The parent of all run directories."""
         self.policy = policy
         self.environ = environ
-        self.home = environ.get("HOME") or os.path.expanduser("~")
+        self.home = get_home_dir(environ)
 
     @property
     def settings(self) -> HostSettings:

@@ -47,13 +47,12 @@ class SharedFileReader:
         """Each file's descriptor, and when another process last read it."""
         self._pending: list[tuple[str, Reading]] = []
 
-    def scan_for_changes(self, shared_paths: Sequence[str]) -> bool:
-        """Read the files under `shared_paths`, and return whether any has changed."""
+    def scan_for_changes(self, shared_paths: Sequence[str]) -> None:
+        """Read the files under `shared_paths`, and remember those that have changed."""
         with self.lock:
             known_paths = {
                 path for path in self._last_texts if find_shared_root(path, shared_paths)
             }
-            count = len(self._pending)
             shadowed_roots = list(filter(self.files.is_shadowed, shared_paths))
             listed = self.files.list_files(shared_paths)
             for path in sorted(listed | known_paths):
@@ -62,7 +61,6 @@ class SharedFileReader:
                     self.unshareable[path] = format_spelling_clash(self.files.find_spelling(root))
                 else:
                     self._scan_file(path, is_listed=path in listed)
-            return len(self._pending) > count
 
     def _scan_file(self, path: str, *, is_listed: bool) -> None:
         try:

@@ -9,11 +9,10 @@ import sqlite3
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, ClassVar
 
-import msgspec
 from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, LeaseSeconds, Oid
-from waggle.view.view import Tables, build_upsert_sql, encode_json_array
+from waggle.view.view import Tables, build_upsert_sql, decode_json_strings, encode_json_array
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
@@ -205,14 +204,11 @@ def list_tree_test_results(
         " WHERE tests = ? AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
         (tests_digest, encode_json_array(trusted)),
     )
-    decode = _decode_test_names
+    decode = decode_json_strings
     return [
         TreeTestResult(tree, replica, status, ran, fails, decode(failing), decode(flaky), ms, at)
         for tree, replica, status, ran, fails, failing, flaky, ms, at in rows
     ]
-
-
-_decode_test_names = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
 def read_breaking_candidates(
@@ -224,7 +220,7 @@ def read_breaking_candidates(
         " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY candidate, at, replica",
         (encode_json_array(trusted),),
     )
-    return {candidate: _decode_test_names(failing) for candidate, failing in rows}
+    return {candidate: decode_json_strings(failing) for candidate, failing in rows}
 
 
 class Blame(Struct, frozen=True):
@@ -249,7 +245,7 @@ def read_latest_blame_by_candidate(
         (gate, encode_json_array(trusted)),
     )
     return {
-        candidate: Blame(at, onto, _decode_test_names(failing), output or "")
+        candidate: Blame(at, onto, decode_json_strings(failing), output or "")
         for candidate, at, onto, failing, output in rows
     }
 

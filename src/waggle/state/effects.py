@@ -14,7 +14,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name
+from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, ShortText
 from waggle.log.statements import SignedStatement
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
@@ -27,7 +27,6 @@ VALUES_MAX = 32
 WITHIN_S_MAX = 30 * 24 * 3600
 KEY_CHARS_MAX = 200
 Key = Annotated[str, Meta(min_length=1, max_length=KEY_CHARS_MAX)]
-ShortText = Annotated[str, Meta(max_length=1024)]
 State = Literal["running", "done", "open", "in doubt"]
 
 

@@ -148,8 +148,8 @@ def _build_register_write(entry: Entry, body: FactBody) -> RegisterWrite:
     return RegisterWrite(*key, entry.at, entry.writer, value, body.supersedes, extra)
 
 
-def validate_entity_or_attribute(kind: str, text: str) -> str:
-    """Return `text` if it is a valid entity or attribute name, or raise `invalid`."""
+def validate_entity_or_attribute(kind: str, text: str) -> None:
+    """Raise `invalid` unless `text` is a valid entity or attribute name."""
     if len(text) > TERM_CHARS_MAX or not re.search(_TERM_PATTERN, text):
         raise WaggleError(
             "invalid",
@@ -157,7 +157,6 @@ def validate_entity_or_attribute(kind: str, text: str) -> str:
             f"Use 1 to {TERM_CHARS_MAX} characters on one line, without surrounding whitespace. "
             "Put long text in the value.",
         )
-    return text
 
 
 def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix: str) -> str:

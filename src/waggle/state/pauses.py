@@ -10,6 +10,7 @@ from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Entry
 from waggle.log.statements import SignedStatement
+from waggle.utils.sqlite import query_int
 from waggle.view.view import Tables, build_upsert_sql
 
 
@@ -85,5 +86,4 @@ def find_active_pause(db: sqlite3.Connection) -> Pause | None:
 
 def get_last_pause_or_resume_ms(db: sqlite3.Connection) -> int:
     """Return when an operator last paused or resumed work, in milliseconds, or 0 if none did."""
-    (decided_ms,) = db.execute("SELECT max(made) FROM work_pause").fetchone()
-    return int(decided_ms or 0)
+    return query_int(db, "SELECT max(made) FROM work_pause")

@@ -23,6 +23,7 @@ from typing import Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
+from waggle.utils.sqlite import query_int
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 ALWAYS = 2**63 - 1
@@ -236,8 +237,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         return numbers
 
     def _get_last_row_number(self, db: sqlite3.Connection) -> int:
-        (last_number,) = db.execute(f"SELECT coalesce(max(n), 0) FROM {self._name}").fetchone()
-        return int(last_number)
+        return query_int(db, f"SELECT coalesce(max(n), 0) FROM {self._name}")
 
     def _list_superseded_texts(
         self,
@@ -303,8 +303,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         return [register for _, register in self._group_into_registers(rows)]
 
     def count_conflicts(self, db: sqlite3.Connection) -> int:
-        query = f"SELECT count(*) FROM {self._name}_register WHERE conflict"
-        return int(db.execute(query).fetchone()[0])
+        return query_int(db, f"SELECT count(*) FROM {self._name}_register WHERE conflict")
 
     def count_concurrent_writes(self, db: sqlite3.Connection) -> tuple[int, int]:
         """Return how many writes missed a different current value, and the total number."""
@@ -331,8 +330,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
 
     def count_registers(self, db: sqlite3.Connection) -> int:
         """Count the registers that were ever written to. Registers are never deleted."""
-        query = f"SELECT coalesce(max(n), 0) FROM {self._name}_register"
-        return int(db.execute(query).fetchone()[0])
+        return query_int(db, f"SELECT coalesce(max(n), 0) FROM {self._name}_register")
 
     def list_recent_unconflicted_values(self, db: sqlite3.Connection, limit: int) -> list[W]:
         """Return the current values that have no conflict, latest first.

@@ -11,7 +11,8 @@ from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
 from waggle.utils.clock import make_timestamp
-from waggle.view.view import Tables, build_upsert_sql, encode_json_array
+from waggle.utils.sqlite import query_int
+from waggle.view.view import Tables, build_upsert_sql, decode_json_strings, encode_json_array
 
 EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
 """How a run ended.
@@ -260,8 +261,7 @@ def list_task_agents(db: sqlite3.Connection, task: str) -> list[str]:
 def get_plan_timestamp(db: sqlite3.Connection, task: str, replica: str, slot: int) -> int:
     """Return the timestamp at which a run was planned, or 0 if it was not."""
     query = "SELECT at FROM run_plan WHERE task=? AND replica=? AND slot=?"
-    row = db.execute(query, (task, replica, slot)).fetchone()
-    return int(row[0]) if row else 0
+    return query_int(db, query, task, replica, slot)
 
 
 def list_planned_tasks(db: sqlite3.Connection, replica: str) -> list[str]:
@@ -322,9 +322,6 @@ class PlannedRun(Struct, frozen=True):
     cost_microusd: int | None
 
 
-_decode_ids = msgspec.json.Decoder(tuple[str, ...]).decode
-
-
 def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str, FinishedWork]]:
     """Return the device, the agent's command and the work of each run that awaits its tests."""
     rows = db.execute(
@@ -348,7 +345,7 @@ def _select_planned_runs(db: sqlite3.Connection, clauses: str, *values: int) -> 
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
         values,
     )
-    return [PlannedRun(*(*row[:7], _decode_ids(row[7]), *row[8:])) for row in rows]
+    return [PlannedRun(*(*row[:7], decode_json_strings(row[7]), *row[8:])) for row in rows]
 
 
 def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:

@@ -12,6 +12,7 @@ from waggle.state.task_entries import State
 from waggle.state.tasks import BLOCKED, COLUMNS, READY, STUCK, Task, row_to_task
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
+from waggle.utils.sqlite import query_int
 from waggle.view.view import encode_json_array
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
@@ -144,8 +145,7 @@ def count_ready(db: sqlite3.Connection, now_ms: int) -> int:
 def count_open_added_by(db: sqlite3.Connection, writer: str, since: int) -> int:
     """Count the open tasks that `writer` has added since the timestamp `since`."""
     query = "SELECT count(*) FROM task WHERE by = ? AND at >= ? AND visible = 1 AND state = 'open'"
-    (count,) = db.execute(query, (writer, since)).fetchone()
-    return int(count)
+    return query_int(db, query, writer, since)
 
 
 def count_conflicts(db: sqlite3.Connection) -> int:
@@ -153,8 +153,7 @@ def count_conflicts(db: sqlite3.Connection) -> int:
 
 
 def _count_with_index(db: sqlite3.Connection, index: str, condition: str) -> int:
-    query = f"SELECT count(*) FROM task INDEXED BY {index} WHERE {condition}"
-    return int(db.execute(query).fetchone()[0])
+    return query_int(db, f"SELECT count(*) FROM task INDEXED BY {index} WHERE {condition}")
 
 
 def _count_workable_and_claimed(db: sqlite3.Connection, now_ms: int) -> tuple[int, int, int]:

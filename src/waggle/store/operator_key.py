@@ -21,6 +21,7 @@ from waggle.store.identity import derive_private_key, is_race_agent
 from waggle.utils.files import read_file, translate_write_errors, write_private_file
 from waggle.utils.ids import is_hex
 from waggle.utils.sqlite import hold_lock
+from waggle.utils.user_dirs import get_home_dir
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -34,9 +35,7 @@ def get_key_path(environ: Mapping[str, str]) -> str:
     configured = environ.get("WAGGLE_OPERATOR_KEY")
     if configured:
         return configured
-    config_home = environ.get("XDG_CONFIG_HOME") or os.path.join(
-        environ.get("HOME") or os.path.expanduser("~"), ".config"
-    )
+    config_home = environ.get("XDG_CONFIG_HOME") or os.path.join(get_home_dir(environ), ".config")
     return os.path.join(config_home, "waggle", "operator.key")
 
 

@@ -47,6 +47,7 @@ from waggle.sync.space_session import (
 )
 from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings, find_unavailability
+from waggle.utils.user_dirs import get_cache_dir
 
 COMMIT_INTERVAL_S = 1.0
 """How often the journal is committed if there are no remotes."""
@@ -429,8 +430,7 @@ def get_discovery_dir(environ: Mapping[str, str]) -> str:
     runtime_dir = environ.get("XDG_RUNTIME_DIR")
     if runtime_dir and os.path.isdir(runtime_dir):
         return os.path.join(runtime_dir, "waggle")
-    home = environ.get("HOME") or os.path.expanduser("~")
-    return os.path.join(environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache"), "waggle-up")
+    return os.path.join(get_cache_dir(environ), "waggle-up")
 
 
 def create_daemon(

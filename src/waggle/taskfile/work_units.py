@@ -12,6 +12,7 @@ from itertools import groupby, pairwise
 from waggle.state.task_entries import DEPENDS_MAX
 from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, join_sections
 from waggle.taskfile.formats.vocabulary import EXPECTS_FAILURE, TEST_WORD, normalize_word
+from waggle.utils.grouping import group_pairs
 from waggle.utils.text import format_truncated_list
 
 STEPS_MAX = 100
@@ -104,10 +105,9 @@ def _list_implementations(
         or not (_is_about_tests(item) or _FOLLOW_UP.match(item.title) or item.reference in parents)
     ]
     runs = [list(run) for _, run in groupby(steps, lambda item: item.reference in tests)]
-    dependents: dict[str, list[SourceTask]] = {}
-    for step in steps:
-        for name in () if step.reference in tests else step.depends:
-            dependents.setdefault(name, []).append(step)
+    dependents = group_pairs(
+        (name, step) for step in steps if step.reference not in tests for name in step.depends
+    )
     for run, following in pairwise([*runs, []]):
         for test in run if run[0].reference in tests else ():
             chosen = dependents.get(test.reference, [])

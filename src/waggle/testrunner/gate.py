@@ -33,11 +33,11 @@ from waggle.testrunner.suite_run import SuiteRun, find_expected_failures, find_n
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 from waggle.testrunner.visibility import check_change_was_seen
+from waggle.utils.text import WITHHELD_TEXT
 
 _NO_MUTATION = (
     "not checked for code that subverts assertions: no test has an expected value to change"
 )
-_WITHHELD = "(withheld: it looks like it contains a secret)"
 
 
 class GateRequest(Struct, frozen=True, kw_only=True):
@@ -119,7 +119,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
 
     return replace(
         verdict,
-        reason=_WITHHELD
+        reason=WITHHELD_TEXT
         if space.scan_for_secrets(verdict.reason, place="name")
         else verdict.reason,
         proving_tests=keep_safe(verdict.proving_tests),

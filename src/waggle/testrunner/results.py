@@ -50,7 +50,6 @@ class TestComparison(Struct, frozen=True, kw_only=True):
     """The number of tests that newly fail or no longer run."""
     missing: int = 0
     """The number of tests that no longer run, because they are missing or newly skipped."""
-    new: int = 0
     is_invalid: bool = False
     """Whether the canary tests worked on the base but not here, so the run could not have failed.
     """
@@ -101,7 +100,6 @@ def compare_results(base: TestResults, candidate: TestResults | None) -> TestCom
         fixed=fixed,
         breaks=len(failed) + len(missing),
         missing=len(missing),
-        new=len(current.keys() - base.outcomes.keys()),
         is_invalid=is_invalid,
         broken=(*failed, *missing),
     )

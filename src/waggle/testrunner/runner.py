@@ -39,6 +39,7 @@ from waggle.testrunner.results import TestOutcome, TestResults
 from waggle.utils.files import remove_if_present
 from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
+from waggle.utils.user_dirs import get_home_dir
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -127,7 +128,7 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
 
     @property
     def home(self) -> str:
-        return self.environ.get("HOME") or os.path.expanduser("~")
+        return get_home_dir(self.environ)
 
     def with_allowed_hosts(self, allowed_hosts: tuple[str, ...] | None) -> TestEnvironment:
         """Return this environment with another network allow-list, or with none."""

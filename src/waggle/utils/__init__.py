@@ -19,4 +19,5 @@ process       subprocesses and signal handling
 spelling      file names on disks that ignore case or Unicode normalization
 sqlite        SQLite connections, disposable databases, inter-process locks
 text          sanitizing untrusted text; formatting sizes, times and ids
+user_dirs     the user's home and cache directories
 """

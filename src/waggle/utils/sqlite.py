@@ -203,6 +203,12 @@ COPY_RETRY_DELAY_S = 0.05
 """The delay between attempts to copy a database that another process has locked."""
 
 
+def query_int(db: sqlite3.Connection, query: str, *parameters: object) -> int:
+    """Return the integer that `query` selects, or 0 if it is NULL or there is no row."""
+    row = db.execute(query, parameters).fetchone()
+    return int(row[0] or 0) if row else 0
+
+
 def is_unwritable_error(error: WaggleError) -> bool:
     """Return whether SQLite failed because it could not write, which it does even for reads."""
     return _get_sqlite_error_name(error.__cause__).startswith(

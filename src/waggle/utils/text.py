@@ -23,6 +23,7 @@ _JOINER_PATTERN = (
 )
 """Matches single joiners within some scripts and within emoji, which cannot hide anything."""
 ELLIPSIS = "…"
+WITHHELD_TEXT = "(withheld: it looks like it contains a secret)"
 
 
 GENERATED_MARKER = "<!-- waggle:"

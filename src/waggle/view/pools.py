@@ -18,6 +18,7 @@ from waggle.log.entry import Body, build_decoders
 from waggle.log.invitations import POOL_KINDS, Enroll, Invite, Revoke, find_certifying_key
 from waggle.log.statements import find_rejection_reason
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.sqlite import query_int
 
 SCHEMA = """
 CREATE TABLE invitation(key TEXT, pool TEXT, made INTEGER, expires INTEGER,
@@ -165,7 +166,6 @@ class StoredInvitation(Struct, frozen=True):
 
     key: str
     pool: str
-    made_ms: int
     expires_ms: int
     revoked_ms: int | None
     reason: str | None
@@ -175,7 +175,7 @@ def list_invitations(db: sqlite3.Connection) -> list[StoredInvitation]:
     """Return all invitations, ordered by pool and then oldest first."""
     first = "FROM revocation r WHERE r.pool = i.pool AND r.made >= i.made ORDER BY r.made, reason"
     rows = db.execute(
-        f"SELECT key, pool, made, expires, (SELECT r.made {first} LIMIT 1),"
+        f"SELECT key, pool, expires, (SELECT r.made {first} LIMIT 1),"
         f" (SELECT reason {first} LIMIT 1) FROM invitation i ORDER BY pool, made, key"
     )
     return [StoredInvitation(*row) for row in rows]
@@ -183,12 +183,12 @@ def list_invitations(db: sqlite3.Connection) -> list[StoredInvitation]:
 
 def get_last_decision_time(db: sqlite3.Connection, pool: str) -> int:
     """Return the time of the last invitation to `pool` or revocation of it, or 0."""
-    (made_ms,) = db.execute(
+    return query_int(
+        db,
         "SELECT max(made) FROM (SELECT made FROM invitation WHERE pool = ?1"
         " UNION ALL SELECT made FROM revocation WHERE pool = ?1)",
-        (pool,),
-    ).fetchone()
-    return int(made_ms or 0)
+        pool,
+    )
 
 
 # --- what a worker's log may contain -------------------------------------------------------------

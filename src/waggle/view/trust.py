@@ -17,10 +17,12 @@ from msgspec import Meta, Struct
 
 from waggle.log import chain
 from waggle.log.chain import Head, Link
-from waggle.log.entry import Count, Id, build_decoders
+from waggle.log.entry import Count, Id, ShortText, build_decoders
 from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.utils.clock import MILLIS_MAX, is_in_future
+from waggle.utils.grouping import group_pairs
+from waggle.utils.sqlite import query_int
 from waggle.view import pools
 from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.pools import InvitedDevice
@@ -115,7 +117,6 @@ def _count_through_last(links: Sequence[Link], entry_ids: Collection[str]) -> in
 
 UNLIMITED_SEQ = 2**63 - 1
 """The limit of a fully trusted log, which is above every seq."""
-ShortText = Annotated[str, Meta(max_length=1024)]
 
 
 class TrustDecision(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -397,8 +398,7 @@ def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[
 
 def get_last_decision_time(db: sqlite3.Connection, replica: str) -> int:
     """Return the time of the last trust decision on `replica` in milliseconds, or 0."""
-    row = db.execute("SELECT max(made) FROM decree WHERE replica=?", (replica,)).fetchone()
-    return int(row[0] or 0)
+    return query_int(db, "SELECT max(made) FROM decree WHERE replica=?", replica)
 
 
 # --- scan progress -------------------------------------------------------------------------------
@@ -477,10 +477,7 @@ def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
 
 def load_agent_names(db: sqlite3.Connection) -> dict[str, list[str]]:
     """Return the sorted agent names that appear in each log, by replica."""
-    names_by_replica: dict[str, list[str]] = {}
-    for replica, name in db.execute("SELECT replica, name FROM agent ORDER BY replica, name"):
-        names_by_replica.setdefault(replica, []).append(name)
-    return names_by_replica
+    return group_pairs(db.execute("SELECT replica, name FROM agent ORDER BY replica, name"))
 
 
 def save_scan(db: sqlite3.Connection, replica: str, scan: LogScan) -> None:

@@ -427,6 +427,10 @@ def lookup_interned_names(db: sqlite3.Connection, numbers: Iterable[int]) -> dic
     return dict(rows.fetchall())
 
 
+decode_json_strings = msgspec.json.Decoder(tuple[str, ...]).decode
+"""Decodes a column that holds a JSON array of strings."""
+
+
 def encode_json_array(values: Iterable[int | str]) -> str:
     """Encode `values` as the parameter of `json_each(?)`."""
     return msgspec.json.encode([*values]).decode()

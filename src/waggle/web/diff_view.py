@@ -51,8 +51,6 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
     """One candidate's change to one file."""
 
     path: str
-    old_path: str
-    """The file's path in the base."""
     old_blob: str
     """Empty if the file is not in the base."""
     blob: str
@@ -88,7 +86,6 @@ def read_changed_files(
         is_binary = any(b"\nbinary, " in header for header, _, _ in sections)
         changes[old_path] = CandidateFileChange(
             path=path,
-            old_path=old_path,
             old_blob="" if old_mode == ABSENT else old_blob,
             blob=blob,
             description=_describe_file_status(status, old_mode, mode, old_path),

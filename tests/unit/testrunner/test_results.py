@@ -26,7 +26,7 @@ def test_comparison_counts_fixed_broken_and_missing_tests() -> None:
         a="passed", b="failed", c="skipped", e="passed", f="xpassed", g="passed"
     )
     assert compare_results(base, candidate) == TestComparison(
-        fixed=1, breaks=3, missing=2, new=1, broken=("b", "c", "d")
+        fixed=1, breaks=3, missing=2, broken=("b", "c", "d")
     )  # fmt: skip
     assert compare_results(base, None) == TestComparison(
         breaks=5, missing=5, is_invalid=True, broken=tuple("abcdf")
@@ -42,7 +42,7 @@ def test_skipping_a_failing_test_does_not_fix_it() -> None:
 def test_file_that_loads_again_counts_as_fixed() -> None:
     base = build_results([("tests/a.py", "failed"), ("b", "passed")], canaries_ok=True)
     candidate = build_results([("tests/a.py::one", "passed"), ("b", "passed")], canaries_ok=True)
-    assert compare_results(base, candidate) == TestComparison(fixed=1, new=1)
+    assert compare_results(base, candidate) == TestComparison(fixed=1)
     assert compare_results(candidate, base).broken == ("tests/a.py::one",)
 
 

@@ -23,8 +23,7 @@ from waggle.testrunner.contenders import Contender, list_uncompared_pairs
 from waggle.testrunner.cross_tests import CrossResult, CrossTester, DistinguishingTest
 from waggle.testrunner.recording import CHECKER
 from waggle.testrunner.suite_runner import SuiteRunner
-
-_WITHHELD = "(withheld: it looks like it contains a secret)"
+from waggle.utils.text import WITHHELD_TEXT
 
 
 async def compare_candidates(
@@ -93,7 +92,7 @@ def _list_failed_tests(space: LocalSpace, result: CrossResult) -> tuple[FailedTe
     def redact(text: str, chars_max: int) -> str:
         kept = text.encode(errors="replace").decode()[:chars_max]
         is_secret = any(space.scan_for_secrets(part, place="name") for part in {text, kept})
-        return _WITHHELD if is_secret else kept
+        return WITHHELD_TEXT if is_secret else kept
 
     return tuple(
         FailedTest(

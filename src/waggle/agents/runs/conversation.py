@@ -45,7 +45,6 @@ class Conversation:
         earlier: EarlierWork | None,
     ) -> None:
         self._space = space
-        self._run = run
         self._by = by
         self._command = command
         self._log_path = log_path

@@ -21,6 +21,7 @@ from waggle.store.journal import JOURNAL_FILE
 from waggle.utils.files import translate_write_errors
 from waggle.utils.model import Model
 from waggle.utils.process import run_process
+from waggle.utils.user_dirs import get_home_dir
 
 GIT_TIMEOUT_S = 10.0
 _RELEVANT_PACKAGES = frozenset(
@@ -89,7 +90,7 @@ def _build_report(context: Context) -> Iterator[str]:
 
 def _redact_lines(context: Context, lines: Iterable[str]) -> Iterator[str]:
     """Yield `lines` without the user's paths, replacing any line that may contain a secret."""
-    home = context.environ.get("HOME") or os.path.expanduser("~")
+    home = get_home_dir(context.environ)
     root = context.repository.work_tree or context.repository.git_dir
     for line in lines:
         if scan_text(line, location=""):

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 
+from waggle import errors
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
@@ -138,9 +139,7 @@ def open_space_and_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSp
     try:
         space = open_space()
         return space, factory.open_ledger(space)
-    except WaggleError as error:
-        if error.code not in {"environment", "not_initialised"}:
-            raise
+    except (errors.EnvironmentError, errors.NotInitialisedError) as error:
         raise to_not_run_error(error) from error
 
 

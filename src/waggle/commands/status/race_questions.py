@@ -13,6 +13,7 @@ from waggle.state import runs, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.fields import get_task_state_candidate
 from waggle.state.tasks import read_task_fields
+from waggle.utils.grouping import group_pairs
 
 MAX_TASKS_RANKED = 40
 """How many tasks with candidates are ranked."""
@@ -49,10 +50,11 @@ def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
     if not unanswered:
         return []
     queue_runs = {(run.task, run.replica, run.slot) for run in runs.list_worker_runs(db)}
-    texts: dict[str, list[str]] = {}
-    for question in unanswered:
-        if (question.task, question.replica, question.slot) not in queue_runs:
-            texts.setdefault(question.task, []).append(question.text)
+    texts = group_pairs(
+        (question.task, question.text)
+        for question in unanswered
+        if (question.task, question.replica, question.slot) not in queue_runs
+    )
     return [
         WaitingTask(task=task, title=title, why="\n\n".join(dict.fromkeys(texts[task])))
         for task, title in task_lists.read_open_titles(db, texts).items()

@@ -20,6 +20,7 @@ from waggle.taskfile.formats.model import (
 )
 from waggle.taskfile.formats.vocabulary import normalize_word, parse_priority, parse_status
 from waggle.taskfile.limits import CSV_CELLS_MAX, FILE_BYTES_MAX, TASKS_MAX, check_limit
+from waggle.utils.grouping import group_pairs
 
 HEADER_LINES_MAX = 30
 """How many lines are searched for the header, which may follow titles and a `sep=` line."""
@@ -217,10 +218,11 @@ def _link_issues(tasks: Sequence[SourceTask], rows: Sequence[_Row]) -> None:
         )
         return [keys.get(_normalize_number(name), name.upper()) for name in names]
 
-    blockers: dict[str, list[str]] = {}
-    for task, row in pairs:
-        for blocked in list_linked_keys(row, "blocks"):
-            blockers.setdefault(blocked, []).append(task.reference)
+    blockers = group_pairs(
+        (blocked, task.reference)
+        for task, row in pairs
+        for blocked in list_linked_keys(row, "blocks")
+    )
     for task, row in pairs:
         task.parent = next(iter(list_linked_keys(row, "parent")), "")
         task.depends = (*list_linked_keys(row, "depends"), *blockers.get(task.id, ()))

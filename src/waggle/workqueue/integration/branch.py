@@ -36,7 +36,7 @@ from waggle.workqueue.integration.commit_message import (
 from waggle.workqueue.integration.merge_order import MergeOrder
 from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
 
-_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
 class BranchCommit(Struct, frozen=True, kw_only=True):
@@ -307,8 +307,8 @@ class _GitIdentity(TypedDict):
 
 def _parse_identity(person: str) -> _GitIdentity:
     """Split `Name <address>` into the name and email address that git expects."""
-    match = re.fullmatch(r"([^<>\n\0]*) <([^<>\n\0]*)>", person or _DEFAULT_IDENTITY)
-    name, email = match.groups() if match else _DEFAULT_IDENTITY[:-1].split(" <")
+    match = re.fullmatch(r"([^<>\n\0]*) <([^<>\n\0]*)>", person or DEFAULT_IDENTITY)
+    name, email = match.groups() if match else DEFAULT_IDENTITY[:-1].split(" <")
     return {"name": name.strip() or email or "waggle", "email": email}
 
 

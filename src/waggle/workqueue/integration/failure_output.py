@@ -10,11 +10,11 @@ from waggle.space import LocalSpace
 from waggle.testrunner.suite_run import format_command_as_test_name
 from waggle.testrunner.suite_runner import TestedTree
 from waggle.utils.process import read_last_lines
+from waggle.utils.text import WITHHELD_TEXT
 
 MESSAGES_CHARS_MAX = 400
 LOG_CHARS_MAX = 1200
 LOG_LINES_MAX = 30
-_WITHHELD = "(withheld: it looks like it contains a secret)"
 _ENCODED_DATA = re.compile(r"[A-Za-z0-9+/=]{40}")
 
 
@@ -39,14 +39,14 @@ def read_failure_output(space: LocalSpace, tested: TestedTree, failing: Collecti
         f"{name}: {text}" for name, text in reported.items() if name in failing and text not in log
     )
     output = f"{_withhold_secrets(space, messages)[:MESSAGES_CHARS_MAX]}\n{log}".strip()
-    return _WITHHELD if space.scan_for_secrets(output, place="note") else output
+    return WITHHELD_TEXT if space.scan_for_secrets(output, place="note") else output
 
 
 def _withhold_secrets(space: LocalSpace, text: str) -> str:
     """Return `text` without the lines that hold a suspected secret, or may continue one."""
     flagged = {finding.line for finding in space.scan_for_secrets(text, place="note")}
     return "\n".join(
-        _WITHHELD if number in flagged or (flagged and _ENCODED_DATA.search(line)) else line
+        WITHHELD_TEXT if number in flagged or (flagged and _ENCODED_DATA.search(line)) else line
         for number, line in enumerate(text.split("\n"), 1)
     )
 

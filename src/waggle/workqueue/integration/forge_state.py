@@ -23,6 +23,7 @@ from waggle.state.forge_entries import (
     is_left_alone,
 )
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.grouping import group_pairs
 from waggle.utils.text import format_count
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask
 
@@ -215,11 +216,7 @@ def _is_obsolete(feedback: ForgeFeedback, current: str, pull: ForgePull | None) 
 
 def group_attempts_by_feedback(attempts: Sequence[Attempt]) -> dict[tuple[str, str], list[Attempt]]:
     """Return the attempts that responded to each piece of feedback, by task and key."""
-    responses: dict[tuple[str, str], list[Attempt]] = {}
-    for attempt in attempts:
-        for key in attempt.feedback:
-            responses.setdefault((attempt.task, key), []).append(attempt)
-    return responses
+    return group_pairs(((item.task, key), item) for item in attempts for key in item.feedback)
 
 
 def explain_failed_revision(attempts: Sequence[Attempt]) -> str:

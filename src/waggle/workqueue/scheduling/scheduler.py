@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.grouping import group_by
+from waggle.utils.grouping import group_by, group_pairs
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
@@ -98,9 +98,7 @@ def compute_task_states(
     """Return the state of each task, given `waggle/next` and `waggle/review`."""
     branch = with_review or accepted
     attempts = group_by(queue_state.attempts, lambda attempt: attempt.task)
-    candidate_ids: dict[str, list[str]] = {}
-    for queued in queue_state.candidates.values():
-        candidate_ids.setdefault(queued.task, []).append(queued.id)
+    candidate_ids = group_pairs((item.task, item.id) for item in queue_state.candidates.values())
     states = {
         task.id: _compute_task_state(
             queue_state,

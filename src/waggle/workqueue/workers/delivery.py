@@ -37,6 +37,7 @@ from waggle.state.tasks import Task
 from waggle.sync.trial_push import try_push
 from waggle.testrunner.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdict import Evidence
+from waggle.workqueue.integration.branch import DEFAULT_IDENTITY
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output
@@ -45,8 +46,6 @@ from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.worktree import commits
 from waggle.worktree.diff import is_same_change
-
-_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
 class ReviewPolicy(Struct, frozen=True, kw_only=True):
@@ -291,7 +290,7 @@ class Delivery:
             .strip()
             for key in ("user.name", "user.email")
         )
-        return f"{name or email} <{email}>"[:1024] if name or email else _DEFAULT_IDENTITY
+        return f"{name or email} <{email}>"[:1024] if name or email else DEFAULT_IDENTITY
 
     def _record_test_runs(self, candidate: str, judgement: Judgement) -> None:
         key, verdict = f"work/check/{candidate[:16]}", judgement.verdict

@@ -14,10 +14,11 @@ from waggle.commands.device.checks.findings import (
     make_ok,
     make_warning,
 )
+from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.segment import ENTRIES_FILE
 from waggle.logstore.archive import ArchiveReader
-from waggle.logstore.commit import LOG_REFS, format_log_ref
+from waggle.logstore.commit import format_log_ref
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
 from waggle.utils.clock import is_in_future, timestamp_to_millis
 from waggle.utils.text import format_count
@@ -66,7 +67,7 @@ def check_unsealed(device: DeviceState) -> Diagnoses:
 def check_ref(device: DeviceState) -> Diagnoses:
     """The git refs under refs/waggle/ are intact."""
     for space in device.spaces:
-        refs = device.objects.refs.list_refs(f"{LOG_REFS}/{space}/")
+        refs = device.objects.refs.list_refs(f"{LOG_REF_PREFIX}/{space}/")
         tips = device.list_verified_log_tips(space)
         archives = ArchiveReader(device.objects)
         archived = archives.read_local_logs(space)

@@ -23,6 +23,7 @@ from waggle.testrunner.ecosystems.project_files import (
 from waggle.utils.files import list_dir_if_present
 from waggle.utils.parsing import get_nested
 from waggle.utils.process import run_process
+from waggle.utils.user_dirs import get_home_dir
 
 PROBE_TIMEOUT_S = 20.0
 _PYTHON_TEST = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*_test|tests)\.py$")
@@ -222,7 +223,7 @@ def list_interpreters(project: Project) -> list[str]:
 
 def _find_managed_venvs(project: Project) -> Iterator[str]:
     """Yield the virtual environments in the home directory that import from this project."""
-    home = project.environ.get("HOME") or os.path.expanduser("~")
+    home = get_home_dir(project.environ)
     for pattern in _MANAGED_VENV_GLOBS:
         for directory in sorted(glob.glob(os.path.join(glob.escape(home), pattern))):
             if any(
