@@ -19,7 +19,7 @@ from waggle.clients.output.transcript_render import Passage
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis
-from waggle.commands.device.checks.protection import Protection, RejectedBackend
+from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.doctor import DoctorReport, Examined
 from waggle.commands.device.init import Initialised
 from waggle.commands.device.services import DeclaredService, ServiceList
@@ -125,7 +125,7 @@ from waggle.commands.shared_files.share import (
 from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
 from waggle.commands.status.token_budget import Section
-from waggle.commands.taskfile.import_tasks import Imported, NotRead, UnimportedPart
+from waggle.commands.taskfile.import_tasks import Imported, NotRead
 from waggle.commands.taskfile.render import PageShape, Rendered
 from waggle.commands.tasks.claims import Released, Taken
 from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
@@ -163,6 +163,7 @@ from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.ranking.votes import Vote
+from waggle.sandbox.base import RejectedBackend
 from waggle.state.agent_questions import RunAnswer, RunQuestion
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -194,6 +195,7 @@ from waggle.sync.git_sync import Exchanged, First, FirstPush, Report
 from waggle.sync.heartbeats import Carried, HeartbeatsExchanged
 from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.writer import PlannedChange
 from waggle.testrunner.cross_tests import BroughtTest, DistinguishingTest
 from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust

@@ -16,6 +16,7 @@ from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.comparisons import AgreementLevel, Comparison, FailedTest
 from waggle.ranking.rivals import Passing, get_level, get_side, is_independent, list_failed_sides
 from waggle.ranking.rules import get_test_result_sort_key, index_passing, is_untrusted
+from waggle.utils.grouping import group_pairs
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_name, format_truncated_list, sanitize_line
 
@@ -109,11 +110,12 @@ def _find_outdated_tests(
     plain: RankingFinding, ranked: Sequence[BallotCandidate]
 ) -> RankingFinding | None:
     """Report the existing tests that agents of two model families break."""
-    breakers: dict[str, list[BallotCandidate]] = {}
-    for item in ranked:
-        if item.verdict and item.rejected is None and not (item.is_outdated or is_untrusted(item)):
-            for test in item.verdict.broken_tests:
-                breakers.setdefault(test, []).append(item)
+    breakers = group_pairs(
+        (test, item)
+        for item in ranked
+        if item.verdict and item.rejected is None and not (item.is_outdated or is_untrusted(item))
+        for test in item.verdict.broken_tests
+    )
     tests = [test for test, items in breakers.items() if len({item.family for item in items}) > 1]
     if not tests:
         return None

@@ -14,8 +14,8 @@ from waggle.git.locate import Repository
 from waggle.sandbox import bubblewrap_support, canary, container, seatbelt
 from waggle.sandbox.base import (
     BackendName,
-    BackendRejection,
     Capabilities,
+    RejectedBackend,
     Sandbox,
     SandboxUnavailableError,
 )
@@ -144,7 +144,9 @@ def _select_best_sandbox(
             sandbox = _find_proven_variant(name, variants)
             break
         except SandboxUnavailableError as error:
-            rejections.append(BackendRejection(name, error.reason, error.next_step))
+            rejections.append(
+                RejectedBackend(backend=name, reason=error.reason, next_step=error.next_step)
+            )
     else:  # not even Landlock works, so the copies must not claim it
         sandbox = CopyingSandbox(repository, runs_dir, policy, environ)
         sandbox.capabilities = Capabilities(withholds_secrets=True)

@@ -16,6 +16,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox.host_settings import HostSettings
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.utils.model import Model
 from waggle.utils.user_dirs import get_home_dir
 from waggle.worktree.run_dirs import Worktree, remove_run_dir
 
@@ -64,8 +65,8 @@ class SandboxUnavailableError(Exception):
         self.next_step = next_step
 
 
-class BackendRejection(Struct, frozen=True):
-    """Why a better backend was not used."""
+class RejectedBackend(Model, frozen=True, kw_only=True):
+    """A better sandbox backend, and why it is not used."""
 
     backend: BackendName
     reason: str
@@ -95,7 +96,7 @@ class Sandbox(abc.ABC):
     """Why there is no real sandbox, for display and for every candidate. Empty if there is one."""
     next_step = ""
     """What the user can do to get a real sandbox."""
-    rejections: tuple[BackendRejection, ...] = ()
+    rejections: tuple[RejectedBackend, ...] = ()
     """The backends that were tried before this one."""
     canary_observations: tuple[str, ...] = ()
     """What the canary could and could not do in it. Empty if there was nothing to prove."""

@@ -45,6 +45,7 @@ from waggle.sandbox.mounts import (
 )
 from waggle.sandbox.network import confinement, launcher
 from waggle.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.sandbox.service_spec import POSTGRES_SOCKET_DIR
 from waggle.utils.files import write_file
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -54,7 +55,6 @@ SANDBOX_RUNTIME_DIR = "/run/waggle"
 _RUN_TMP_DIR = os.path.join(SANDBOX_RUNTIME_DIR, "tmp")
 """Where the run's temporary directory is visible even if the user's /tmp is mounted over /tmp."""
 _HANDOVER_SOCKET = f"{SANDBOX_RUNTIME_DIR}/proxy"
-_POSTGRES_SOCKET_DIR = "/run/postgresql"
 _BWRAP_BASE_ARGS = (
     "bwrap", "--die-with-parent", "--new-session", "--unshare-pid", "--unshare-ipc",
     "--unshare-uts", "--unshare-cgroup-try", "--cap-drop", "ALL",
@@ -285,7 +285,7 @@ class BubblewrapSandbox(Sandbox):
             script = Mount(option="--ro-bind", source=f"{SCRIPTS_DIR}/{name}", is_dir=False)
             table.add_mount(f"{SANDBOX_RUNTIME_DIR}/{name}", script)
         if supervisor.socket_dir is not None:
-            table.add_mount(_POSTGRES_SOCKET_DIR, _build_private_mount(supervisor.socket_dir))
+            table.add_mount(POSTGRES_SOCKET_DIR, _build_private_mount(supervisor.socket_dir))
 
     def _mount_home(self, table: MountTable, tree: Worktree) -> None:
         """Mount the run's home directory, with the caches of the user's tools."""

@@ -23,7 +23,7 @@ from msgspec import Struct, structs
 from waggle.sandbox import host_tools, mounts
 from waggle.sandbox.base import Sandbox
 from waggle.utils.files import write_file
-from waggle.utils.process import ProcessResult, run_process
+from waggle.utils.process import ProcessResult, run_process, try_run_process
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -241,10 +241,7 @@ def _evaluate_checks(
 
 
 def _works_outside(sandbox: Sandbox, argv: Sequence[str], directory: str) -> bool:
-    try:
-        completed = run_process(
-            argv, cwd=directory, environ=sandbox.environ, timeout_s=CANARY_TIMEOUT_S
-        )
-    except OSError:  # it is broken outside the sandbox too
-        return False
+    completed = try_run_process(
+        argv, cwd=directory, environ=sandbox.environ, timeout_s=CANARY_TIMEOUT_S
+    )
     return completed.status == 0

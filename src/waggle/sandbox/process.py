@@ -29,6 +29,7 @@ from waggle.utils.process import (
     open_stdin_file,
     signal_process_group,
 )
+from waggle.utils.waiting import wait_at_most
 
 GRACE_S = 3.0
 """The time between SIGTERM and SIGKILL."""
@@ -122,16 +123,11 @@ async def start_process(
 async def stop_process(process: asyncio.subprocess.Process) -> None:
     """Terminate a program and its descendants, and kill them if they do not exit in time."""
     _stopped_processes.add(process)
-    if await asyncio.to_thread(_interrupt_marked_processes, process.pid):
-        with contextlib.suppress(TimeoutError):  # escalate to SIGTERM
-            async with asyncio.timeout(INTERRUPT_GRACE_S):
-                await process.wait()
-            return
+    is_interrupted = await asyncio.to_thread(_interrupt_marked_processes, process.pid)
+    if is_interrupted and await wait_at_most(process.wait(), INTERRUPT_GRACE_S):
+        return
     await asyncio.to_thread(_terminate_process_tree, process.pid)
-    try:
-        async with asyncio.timeout(GRACE_S):
-            await process.wait()
-    except TimeoutError:
+    if not await wait_at_most(process.wait(), GRACE_S):
         signal_process_group(process.pid, force=True)
         await process.wait()
 

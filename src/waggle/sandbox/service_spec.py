@@ -11,6 +11,7 @@ from msgspec import Meta, Struct
 
 from waggle import errors
 
+POSTGRES_SOCKET_DIR = "/run/postgresql"
 SERVICES_MAX = 16
 USUAL_PORTS = {"postgres": 5432, "redis": 6379}
 Port = Annotated[int, Meta(ge=1024, le=65535)]

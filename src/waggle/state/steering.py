@@ -100,8 +100,6 @@ class StoredMessage(Struct, frozen=True):
     """A message as stored in the view."""
 
     id: str
-    by: str
-    """Its author, as `replica/agent`."""
     at: int
     agent: str | None
     text: str
@@ -129,13 +127,13 @@ def list_task_messages(
         if replica in trusted:
             receipts.setdefault(message, {})[replica, slot] = at
     rows = db.execute(
-        "SELECT replica, id, writer, at, agent, text FROM steering"
+        "SELECT replica, id, at, agent, text FROM steering"
         " WHERE task = ? AND text IS NOT NULL ORDER BY at, id",
         (task,),
     )
     return [
-        StoredMessage(message, by, at, agent, text, receipts.get(message, {}))
-        for replica, message, by, at, agent, text in rows
+        StoredMessage(message, at, agent, text, receipts.get(message, {}))
+        for replica, message, at, agent, text in rows
         if replica in trusted
     ]
 

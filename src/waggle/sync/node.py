@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
 import msgspec
@@ -48,6 +48,7 @@ from waggle.sync.space_session import (
 from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings, find_unavailability
 from waggle.utils.user_dirs import get_cache_dir
+from waggle.utils.waiting import wait_at_most
 
 COMMIT_INTERVAL_S = 1.0
 """How often the journal is committed if there are no remotes."""
@@ -120,9 +121,7 @@ class GitSyncScheduler:
             )
             while (delay_s := schedule.next_sync_s - loop.time()) > 0:
                 schedule.has_news.clear()
-                with suppress(TimeoutError):  # no new entries, but the sync is due
-                    async with asyncio.timeout(delay_s):
-                        await schedule.has_news.wait()
+                await wait_at_most(schedule.has_news.wait(), delay_s)
 
     def _draw_jitter(self) -> float:
         return int.from_bytes(self._runtime.entropy(4), "big") / 2**32

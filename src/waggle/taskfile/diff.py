@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct, structs
 
 from waggle.taskfile.document import ParsedDocument, TaskEntry
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.header import MARK
 from waggle.taskfile.line import (
     LOOKS_DONE_REASON,
@@ -66,7 +66,7 @@ class QueueEdits(Struct, frozen=True, kw_only=True):
     """New lines, each after the lines that it depends on."""
     edits: tuple[EditedLine, ...]
     removals: tuple[RenderedLine, ...]
-    refused: tuple[Omission, ...]
+    refused: tuple[UnimportedPart, ...]
     task_by_line: Mapping[int, str] = {}
     """The task of each line that was already in the rendering, by line number."""
     notes: tuple[TaskEntry, ...] = ()
@@ -122,7 +122,7 @@ class _Comparison:
         self.normalized: dict[str, str] = {}
         self.adds: list[NewLine] = []
         self.edits: list[EditedLine] = []
-        self.refused: list[Omission] = []
+        self.refused: list[UnimportedPart] = []
         self.task_by_line: dict[int, str] = {}
         self.matched: set[str] = set()
         self.changed: set[str] = set()
@@ -131,7 +131,7 @@ class _Comparison:
     def classify_line(self, entry: TaskEntry) -> None:
         number, source_text = entry.number, entry.item.text
         if entry.is_unmarked:
-            self.refused.append(Omission(number, source_text, NO_BULLET_REASON))
+            self.refused.append(UnimportedPart(number, source_text, NO_BULLET_REASON))
             return
         if entry.section_state == "open" and (seq := self._find_rendered_seq(entry.content)):
             self.matched.add(seq)
@@ -140,7 +140,7 @@ class _Comparison:
         try:
             line = self._parse_line(source_text)
         except LineError as error:
-            self.refused.append(Omission(number, source_text, str(error)))
+            self.refused.append(UnimportedPart(number, source_text, str(error)))
             self.matched |= _extract_seq_numbers(source_text)
             return
         is_reopened = line.seq in self.rows and has_checkbox(source_text)
@@ -214,7 +214,7 @@ class _Comparison:
             if len(same_title) != 1:
                 if looks_done(new_line.line, new_line.source_text):
                     self.refused.append(
-                        Omission(new_line.number, new_line.source_text, LOOKS_DONE_REASON)
+                        UnimportedPart(new_line.number, new_line.source_text, LOOKS_DONE_REASON)
                     )
                 else:
                     self.adds.append(new_line)
@@ -246,7 +246,7 @@ class _Comparison:
             missing = set(edit.line.depends) - known_numbers
             if missing and "depends" in edit.fields:
                 unresolved.append(
-                    Omission(
+                    UnimportedPart(
                         edit.number,
                         edit.source_text,
                         _UNKNOWN_DEPENDENCY_REASON.format(min(missing)),
@@ -303,7 +303,7 @@ def _extract_seq_numbers(source_text: str) -> set[str]:
 
 def _sort_by_dependencies(
     adds: Sequence[NewLine], known_numbers: set[str]
-) -> tuple[list[NewLine], set[str], list[Omission]]:
+) -> tuple[list[NewLine], set[str], list[UnimportedPart]]:
     """Return new lines in dependency order, all known numbers, and the unresolvable lines."""
     by_number = {new_line.line.seq: new_line for new_line in adds if new_line.line.seq}
     edges = {
@@ -322,7 +322,7 @@ def _sort_by_dependencies(
         if new_line.number in remaining:
             missing = min(set(new_line.line.depends) - known_numbers)
             unresolved.append(
-                Omission(
+                UnimportedPart(
                     new_line.number,
                     new_line.source_text,
                     _UNKNOWN_DEPENDENCY_REASON.format(missing),

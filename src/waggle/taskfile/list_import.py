@@ -13,7 +13,7 @@ from waggle.log.line import validate_name
 from waggle.space import Draft
 from waggle.state import claims, fields, tasks
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit, TaskRemove
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.history import ImportedTask, ImportHistory, TaskValues
 from waggle.taskfile.list_plan import ImportStep, ListPlan, describe_item
 from waggle.taskfile.matching import digest_item
@@ -116,7 +116,7 @@ class ListImporter:
     def _refuse_step(self, step: ImportStep, error: WaggleError) -> None:
         refusal = describe_item(step.item, error.message)
         if error.code == "held":  # The title may be where the secret is.
-            refusal = Omission(refusal.line, step.item.reference, refusal.reason)
+            refusal = UnimportedPart(refusal.line, step.item.reference, refusal.reason)
         self.outcome.refused.append(refusal)
 
     def _append_edits(self, edits: list[tuple[ImportStep, Draft]]) -> set[int]:

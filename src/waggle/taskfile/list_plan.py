@@ -18,10 +18,10 @@ from waggle.state.task_entries import (
 from waggle.taskfile import work_units
 from waggle.taskfile.formats.model import (
     STATUS_BY_STATE,
-    Omission,
     ParsedTaskList,
     SourceTask,
     Status,
+    UnimportedPart,
     join_sections,
 )
 from waggle.taskfile.formats.vocabulary import normalize_word
@@ -155,8 +155,8 @@ def plan_import(
     return plan
 
 
-def describe_item(item: SourceTask, reason: str) -> Omission:
-    return Omission(item.line, shorten_title(f"{item.id} {item.title}".strip()), reason)
+def describe_item(item: SourceTask, reason: str) -> UnimportedPart:
+    return UnimportedPart(item.line, shorten_title(f"{item.id} {item.title}".strip()), reason)
 
 
 def _apply_statuses(items: Sequence[SourceTask], statuses: Mapping[str, State]) -> None:

@@ -30,7 +30,7 @@ from waggle.taskfile.document import (
     rewrite_document,
 )
 from waggle.taskfile.formats.detect import is_markdown
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.import_keys import find_replacement_tasks
 from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
@@ -108,7 +108,7 @@ def render_queue_and_save_snapshot(
     space: LocalSpace,
     existing: QueueFile | None,
     task_by_line: Mapping[int, str],
-    refusals: Iterable[Omission],
+    refusals: Iterable[UnimportedPart],
 ) -> str:
     """Render the current queue around the user's text, and save its snapshot.
 

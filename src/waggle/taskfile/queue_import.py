@@ -22,7 +22,7 @@ from waggle.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit
 from waggle.taskfile.diff import EditedLine, NewLine, QueueEdits
 from waggle.taskfile.document import TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine
 from waggle.taskfile.matching import digest_text
@@ -44,7 +44,8 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
         format="queue",
         refused=list(changes.refused),
         skipped=[
-            Omission(note.number, note.item.text, NO_CHECKBOX_REASON) for note in changes.notes
+            UnimportedPart(note.number, note.item.text, NO_CHECKBOX_REASON)
+            for note in changes.notes
         ],
         notes=[f"ignored {format_count(prose, 'line')} of text without bullets"] if prose else [],
         task_by_line=dict(changes.task_by_line),
@@ -136,7 +137,9 @@ class QueueImporter:
         results = self.writer.append_each([draft for *_, draft in updates])
         for (entry, task_id, full_prompt, _), result in zip(updates, results, strict=True):
             if isinstance(result, WaggleError):
-                self.outcome.refused.append(Omission(entry.number, entry.item.text, result.message))
+                self.outcome.refused.append(
+                    UnimportedPart(entry.number, entry.item.text, result.message)
+                )
             else:
                 prompts.save_oversized_prompt_locally(self.writer.space, task_id, full_prompt)
                 self.outcome.edited += [] if task_id in new_ids else [task_id]

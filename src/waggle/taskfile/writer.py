@@ -24,7 +24,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim, TaskRelease
 from waggle.state.task_entries import SUPERSEDED_MAX, State, TaskAdd
 from waggle.store.journal import Written
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.utils.model import Model
 
 LINE_ERRORS = (InvalidError, LimitError, HeldError, NotFoundError, AmbiguousError, NotAllowedError)
@@ -57,11 +57,11 @@ class ImportOutcome(Struct, kw_only=True):
     edited: list[str] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
     planned: list[PlannedChange] = field(default_factory=list)
-    refused: list[Omission] = field(default_factory=list)
+    refused: list[UnimportedPart] = field(default_factory=list)
     """The tasks that could not be imported."""
-    skipped: list[Omission] = field(default_factory=list)
+    skipped: list[UnimportedPart] = field(default_factory=list)
     """The parts of the file that are not tasks."""
-    unresolved: list[Omission] = field(default_factory=list)
+    unresolved: list[UnimportedPart] = field(default_factory=list)
     """The tasks that were imported without a dependency that the file does not contain."""
     notes: list[str] = field(default_factory=list)
     task_by_line: dict[int, str] = field(default_factory=dict)
@@ -131,9 +131,9 @@ class EntryWriter:
 
 
 @contextmanager
-def catch_line_errors(refused: list[Omission], line: int, text: str) -> Iterator[None]:
+def catch_line_errors(refused: list[UnimportedPart], line: int, text: str) -> Iterator[None]:
     """Record an error that affects only one line in `refused`."""
     try:
         yield
     except LINE_ERRORS as error:
-        refused.append(Omission(line, text, error.message))
+        refused.append(UnimportedPart(line, text, error.message))

@@ -16,6 +16,8 @@ from waggle.utils.clock import SPACE_CHARS_MAX
 ID_CHARS = 64
 REPLICA_CHARS = 32
 PREFIX_CHARS_MIN = 4
+SEEN_ID_CHARS = 12
+"""The length of each id in a `seen` value, which names the writes that a reader has seen."""
 DEFAULT_LISTING_HINT = "Run `waggle tasks`, then `waggle show TASK`, to list the ids."
 _HEX_DIGITS = frozenset("0123456789abcdef")
 _SPACE_NAME_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-_")

@@ -115,7 +115,7 @@ class ProcessResult(NamedTuple):
     """The exit status and output of a finished process."""
 
     status: int | None
-    """The exit status, the negated signal number, or None if the process timed out."""
+    """The exit status, the negated signal number, or None if it timed out or never started."""
     stdout: bytes = b""
     stderr: str = ""
     """The end of the process's standard error."""
@@ -132,6 +132,16 @@ def run_process(
     """Run a process to completion and return its result. Raise OSError if it cannot start."""
     with Job(cwd, environ, timeout_s) as job:
         return job.run(argv, data)
+
+
+def try_run_process(
+    argv: Sequence[str], *, cwd: str, environ: Mapping[str, str], timeout_s: float
+) -> ProcessResult:
+    """Run a program that may be missing. If it cannot start, it has no status and no output."""
+    try:
+        return run_process(argv, cwd=cwd, environ=environ, timeout_s=timeout_s)
+    except OSError:  # it is not installed, or not executable
+        return ProcessResult(None)
 
 
 class Job:

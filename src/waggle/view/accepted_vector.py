@@ -5,6 +5,8 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterator
 
+from waggle.utils.sqlite import query_int
+
 SCHEMA = """
 CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
 """
@@ -33,8 +35,7 @@ def join_accepted_head_ids(db: sqlite3.Connection) -> str:
 
 def get_latest_timestamp(db: sqlite3.Connection) -> int:
     """Return the latest timestamp of any folded entry, or 0."""
-    (timestamp,) = db.execute("SELECT max(at) FROM admitted").fetchone()
-    return timestamp or 0
+    return query_int(db, "SELECT max(at) FROM admitted")
 
 
 def set_accepted_head(

@@ -28,7 +28,7 @@ def test_message_is_pending_once_for_each_agent(
     *,
     expected: bool,
 ) -> None:
-    message = StoredMessage("id", "here/me", 10, addressee, "text", received_by)
+    message = StoredMessage("id", 10, addressee, "text", received_by)
     assert message.is_pending("ann", "here", 1, planned_at) is expected
 
 

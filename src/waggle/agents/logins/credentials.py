@@ -31,7 +31,8 @@ from waggle.agents.logins.keychain import Keychain
 from waggle.clients import get_client
 from waggle.clients.files import KeyringLogin, Login
 from waggle.utils.files import fsync_descriptor, read_file
-from waggle.utils.process import run_process
+from waggle.utils.process import try_run_process
+from waggle.utils.waiting import wait_at_most
 from waggle.worktree import agent_home
 
 KEYRING_TIMEOUT_S = 20.0
@@ -263,10 +264,7 @@ class LoginManager:
 
     def _read_command_output(self, argv: Sequence[str], environ: Mapping[str, str]) -> bytes:
         """Return what a command prints, or nothing if it is missing, fails or takes too long."""
-        try:
-            result = run_process(argv, cwd=self.home, environ=environ, timeout_s=KEYRING_TIMEOUT_S)
-        except OSError:  # it is not installed
-            return b""
+        result = try_run_process(argv, cwd=self.home, environ=environ, timeout_s=KEYRING_TIMEOUT_S)
         return result.stdout.strip() if result.status == 0 else b""
 
     # --- While runs are active -------------------------------------------------------------------
@@ -311,9 +309,7 @@ class LoginManager:
         """Sync the logins periodically while a race runs, and once more when it has ended."""
         while not ended.is_set():
             await asyncio.to_thread(self.sync_logins)
-            with contextlib.suppress(TimeoutError):  # time for the next sync
-                async with asyncio.timeout(SYNC_INTERVAL_S):
-                    await ended.wait()
+            await wait_at_most(ended.wait(), SYNC_INTERVAL_S)
         await asyncio.to_thread(self._copy_logins)
 
     def _copy_logins(self) -> int:

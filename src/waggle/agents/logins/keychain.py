@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 
 from waggle.agents.logins import login_files
 from waggle.clients.files import Login
-from waggle.utils.process import run_process
+from waggle.utils.process import try_run_process
 
 LOOKUP_TIMEOUT_S = 60.0
 """The time limit for a lookup, which may ask the user for permission."""
@@ -55,10 +55,7 @@ class Keychain:
 
     def _look_up(self, service: str) -> bytes | None:
         argv = ("security", "find-generic-password", "-w", "-s", service)
-        try:
-            found = run_process(argv, cwd=os.sep, environ=self._environ, timeout_s=LOOKUP_TIMEOUT_S)
-        except OSError:  # it is not on PATH
-            return None
+        found = try_run_process(argv, cwd=os.sep, environ=self._environ, timeout_s=LOOKUP_TIMEOUT_S)
         data = os.fsencode(found.stdout).strip()
         return data if found.status == 0 and login_files.is_complete(data) else None
 

@@ -25,6 +25,7 @@ from waggle.state.runs import Checkpoint, Run, get_checkpoint_ref, list_latest_c
 from waggle.state.tasks import Task
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_local_time
+from waggle.utils.waiting import wait_at_most
 from waggle.worktree import capture, commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -87,9 +88,7 @@ class Checkpointer:
         Raises NotSavedError if the final checkpoint fails.
         """
         while not exited.is_set():
-            with contextlib.suppress(TimeoutError):  # time for the next checkpoint
-                async with asyncio.timeout(interval_s):
-                    await exited.wait()
+            await wait_at_most(exited.wait(), interval_s)
             if not exited.is_set():
                 await self._try_save(tree)
         await self.save_final(tree)

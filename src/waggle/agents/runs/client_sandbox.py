@@ -31,6 +31,7 @@ from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.proxy_env import is_proxy_variable
 from waggle.sandbox.services.run import ServiceRun
 from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.parsing import get_table
 from waggle.utils.text import sanitize_line
 from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree
@@ -149,10 +150,11 @@ def _read_settings(home: str, path: str) -> dict[str, object]:
     """Return a JSON settings file in a run's `home`, or nothing if it is missing or invalid."""
     data = agent_home.read_file_start(home, path, DOCUMENT_BYTES_MAX) if path else None
     try:
-        settings = references.parse_settings(path, (data or b"").decode("utf-8-sig", "replace"))
+        return get_table(
+            references.parse_settings(path, (data or b"").decode("utf-8-sig", "replace"))
+        )
     except ValueError:  # the client reports its own invalid files
         return {}
-    return settings if isinstance(settings, dict) else {}
 
 
 def _remove_proxy_from_settings(home: str, path: str) -> None:

@@ -22,6 +22,7 @@ from waggle.log.entry import Agent
 from waggle.sandbox import capped_log, process
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Run, RunUsage
+from waggle.utils.waiting import wait_at_most
 from waggle.worktree.run_dirs import Worktree
 
 SILENCE_TIMEOUT_S = 300.0
@@ -182,9 +183,7 @@ class Conversation:
                 elif clock() - waiting_since > silence_s and agent_process.returncode is None:
                     stop_reason = self._explain_silence(silence_s)
                     await process.stop_process(agent_process)
-                with contextlib.suppress(TimeoutError):  # time to read again
-                    async with asyncio.timeout(OUTPUT_POLL_S):
-                        await exited.wait()
+                await wait_at_most(exited.wait(), OUTPUT_POLL_S)
         if stop_reason is not None:  # whatever the client printed while it was being stopped
             self.reader.record_error(stop_reason.message, stop_reason.kind, stop_reason.until_ms)
         client = self._command.client

@@ -25,6 +25,7 @@ from waggle.state import steering
 from waggle.state.runs import Run
 from waggle.state.tasks import Task, find_task
 from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.waiting import wait_at_most
 from waggle.view.trust import get_trusted_replicas
 
 POLL_INTERVAL_S = 0.3
@@ -161,10 +162,8 @@ class Steering:
                     return "stop"
                 if is_delivered and self.has_news():
                     return "redirect"
-            with contextlib.suppress(TimeoutError):  # time to look again
-                async with asyncio.timeout(POLL_INTERVAL_S):
-                    await exited.wait()
-                    return None
+            if await wait_at_most(exited.wait(), POLL_INTERVAL_S):
+                return None
 
     def record_offer(self, briefing: Briefing, log_path: str) -> None:
         """Record that the client is about to get `briefing`, and add the news to its log."""

@@ -24,15 +24,13 @@ from waggle.state.facts import (
 )
 from waggle.state.registers import ALWAYS, Register
 from waggle.utils.clock import MILLIS_MAX, make_timestamp
-from waggle.utils.ids import normalize_id_prefix
+from waggle.utils.ids import SEEN_ID_CHARS, normalize_id_prefix
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, sanitize_line, shorten_id
 
 # --- result types --------------------------------------------------------------------------------
 # Result types for facts, their text output, and the command that resolves a conflict.
 
-SEEN_ID_CHARS = 12
-"""The length of each head's id prefix in `seen`."""
 VALUE_CHARS_SHOWN = 400
 """How much of a value is printed on one line; `--json` gives all of it."""
 QUOTED_CHARS_MAX = 200

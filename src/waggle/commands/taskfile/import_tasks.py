@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Annotated, cast, get_args
 
@@ -20,7 +20,7 @@ from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.state.task_entries import State, TaskAdd
 from waggle.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.store.journal import JOURNAL_FILE
-from waggle.taskfile.formats.model import Omission
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.importer import ImportDestination, ImportOptions, import_task_file
 from waggle.taskfile.writer import EntryWriter, PlannedChange
 from waggle.utils.model import Model
@@ -28,15 +28,6 @@ from waggle.utils.text import format_count, format_truncated_list, sanitize_line
 
 SKIPPED_SHOWN_MAX = 10
 """How many skipped lines are printed for each reason. A dry run prints all."""
-
-
-class UnimportedPart(Model, frozen=True, kw_only=True):
-    """A part of a file that was not imported, with the reason."""
-
-    line: int
-    """Its line number, or 0 if the format has none."""
-    text: str
-    reason: str
 
 
 NotRead = UnimportedPart  # the released name
@@ -205,20 +196,14 @@ def import_queue_file(
         added=outcome.added,
         edited=outcome.edited,
         removed=outcome.removed,
-        not_read=_convert_omissions(outcome.refused),
+        not_read=list(outcome.refused),
         rendered=not outcome.was_edited,
         rewritten=outcome.rewritten,
         notes=outcome.notes,
         format=outcome.format,
-        skipped=_convert_omissions(outcome.skipped),
-        unresolved=_convert_omissions(outcome.unresolved),
+        skipped=list(outcome.skipped),
+        unresolved=list(outcome.unresolved),
         dry_run=options.dry_run,
         planned=outcome.planned,
         durable=Durable(journal=not options.dry_run),
     )
-
-
-def _convert_omissions(omissions: Iterable[Omission]) -> list[UnimportedPart]:
-    return [
-        UnimportedPart(line=part.line, text=part.text, reason=part.reason) for part in omissions
-    ]

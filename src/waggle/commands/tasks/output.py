@@ -27,7 +27,7 @@ from waggle.state.registers import Register
 from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
 from waggle.state.task_lists import TaskDependency
 from waggle.state.tasks import Task
-from waggle.utils.ids import normalize_id_prefix, require_unique_match
+from waggle.utils.ids import SEEN_ID_CHARS, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_epoch_ms,
@@ -38,8 +38,6 @@ from waggle.utils.text import (
 )
 
 _SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
-SEEN_ID_CHARS = 12
-"""The length of each id prefix in a `seen` token."""
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
 READY_MAX = 100

@@ -35,6 +35,7 @@ from waggle.workqueue.scheduling import budget
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
+from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 HEALTH_TIMEOUT_S = 1800.0
 """The default of `--health-timeout`. Setup and baseline tests must fit into it."""
@@ -203,13 +204,16 @@ def create_worker_factory(
         directory=os.path.join(context.worktrees_dir, context.space.replica[:12], name),
         cwd=context.cwd,
         jobs=request.jobs,
-        race=request.race,
-        joins=not request.no_join and request.max_tasks is None,
-        cheapest_first=request.cheapest_first,
-        max_tasks=request.max_tasks,
-        labels=request.label,
-        until_ms=until_ms,
-        land=request.land,
+        options=WorkerOptions(
+            agents=(),
+            race=request.race,
+            joins=not request.no_join and request.max_tasks is None,
+            cheapest_first=request.cheapest_first,
+            max_tasks=request.max_tasks,
+            labels=request.label,
+            until_ms=until_ms,
+            land=request.land,
+        ),
         silence_s=request.silence_timeout,
         reviewer=request.reviewer,
         agents_review=not request.no_reviewer,

@@ -21,12 +21,13 @@ from waggle.commands.context import Context, Durable
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.sandbox_options import SandboxOpt
-from waggle.commands.taskfile.import_tasks import UnimportedPart, import_queue_file
+from waggle.commands.taskfile.import_tasks import import_queue_file
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.space import Draft
 from waggle.state.task_entries import TITLE_CHARS_MAX
+from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.importer import ImportOptions
 from waggle.taskfile.line import LineError, QueueLine, format_line, parse_line
 from waggle.utils.files import read_cache_file, write_private_file

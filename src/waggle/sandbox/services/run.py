@@ -19,7 +19,7 @@ from waggle.sandbox import landlock
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.host_tools import is_within
 from waggle.sandbox.policy import SupervisorEndpoint
-from waggle.sandbox.service_spec import Service, ServiceError, Stage
+from waggle.sandbox.service_spec import POSTGRES_SOCKET_DIR, Service, ServiceError, Stage
 from waggle.sandbox.services import checks, host, presets
 from waggle.sandbox.services.presets import Instance, Server
 from waggle.utils.files import translate_write_errors, write_private_file
@@ -33,7 +33,6 @@ Role: TypeAlias = Literal["agent", "reviewer", "setup", "test", "try"]
 """What the program is. The first three may start although the project's own commands fail: an
 agent may be there to repair them, and before the setup their dependencies are missing."""
 REPORT_BYTES_MAX = 256 * 1024
-POSTGRES_SOCKET_DIR = "/run/postgresql"
 _SECRET_BYTES = 12
 _ID_BYTES = 6
 

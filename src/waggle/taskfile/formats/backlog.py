@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_text
-from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, UnimportedPart
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 
 FRONT_MATTER_CHARS_MAX = 16 * 1024
@@ -36,7 +36,7 @@ def read_backlog(texts_by_name: Mapping[str, str]) -> ParsedTaskList:
     for name, text in texts_by_name.items():
         match = _FRONT_MATTER.match(text)
         if match is None or not is_backlog_task(text):
-            result.skipped.append(Omission(0, name, "it has no id, title and status"))
+            result.skipped.append(UnimportedPart(0, name, "it has no id, title and status"))
         elif (fields := _parse_front_matter(match[1])) is None:
             result.tasks.append(
                 SourceTask(title=name, problem="its front matter is not valid YAML")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_records, get_text
-from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, UnimportedPart, join_sections
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 
 _BLOCKING_LINKS = frozenset({"blocks", "blocked-by", "conditional-blocks", "waits-for", ""})
@@ -28,7 +28,7 @@ def read_beads(records: Sequence[tuple[int, Record]]) -> ParsedTaskList | None:
             or record.get("is_template")
         )
         if is_bookkeeping:
-            result.skipped.append(Omission(line, task.title, "it is not a work item"))
+            result.skipped.append(UnimportedPart(line, task.title, "it is not a work item"))
         else:  # A merge can leave several versions of an issue, of which the last one applies.
             issues[task.reference] = task
     result.tasks = list(issues.values())

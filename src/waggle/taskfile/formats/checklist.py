@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.taskfile.formats.model import Omission, SourceTask, Status, join_sections
+from waggle.taskfile.formats.model import SourceTask, Status, UnimportedPart, join_sections
 from waggle.taskfile.headings import (
     Heading,
     format_heading_path,
@@ -99,7 +99,7 @@ def build_task(
 
 def list_skipped_items(
     items: Iterable[ListItem], task_lines: Collection[int], checkbox_reason: str
-) -> Iterator[Omission]:
+) -> Iterator[UnimportedPart]:
     """Yield the items that are neither tasks nor details of one."""
     covered = 0
     for entry in items:
@@ -109,7 +109,7 @@ def list_skipped_items(
             covered = entry.item.stop
         elif entry.text:
             reason = NO_CHECKBOX_REASON if entry.mark is None else checkbox_reason
-            yield Omission(entry.line, entry.item.text, reason)
+            yield UnimportedPart(entry.line, entry.item.text, reason)
 
 
 def resolve_stated_dependencies(tasks: Sequence[SourceTask], id_pattern: re.Pattern[str]) -> None:

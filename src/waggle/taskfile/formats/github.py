@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from waggle.taskfile.formats.json_values import Record, get_names, get_text
-from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, UnimportedPart, join_sections
 from waggle.taskfile.formats.vocabulary import parse_status
 
 _ISSUE_URL = re.compile(r"https?://([^/]+/[^/]+/[^/]+)/issues/(\d+)")
@@ -34,7 +34,9 @@ def read_github(records: Sequence[Record]) -> ParsedTaskList | None:
     for record in records:
         task = _read_issue(record, with_repository=len(repositories) > 1)
         if "pull_request" in record or "/pull/" in get_text(record, "url"):
-            result.skipped.append(Omission(0, f"{task.id} {task.title}", "it is a pull request"))
+            result.skipped.append(
+                UnimportedPart(0, f"{task.id} {task.title}", "it is a pull request")
+            )
         else:
             result.tasks.append(task)
     absent = {name for name, keys in _TASK_FIELDS.items() if first.keys().isdisjoint(keys)}

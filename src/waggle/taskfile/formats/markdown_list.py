@@ -9,9 +9,9 @@ from waggle.taskfile.document import ParsedDocument, TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
 from waggle.taskfile.formats.model import (
     STATUS_BY_STATE,
-    Omission,
     ParsedTaskList,
     SourceTask,
+    UnimportedPart,
     build_format_error,
 )
 from waggle.taskfile.formats.vocabulary import FIELD_NAMES, parse_field_name, parse_stated_status
@@ -51,10 +51,10 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
             task.problem = NO_BULLET_REASON
         elif entry.is_under_notes and task.title not in known_titles:
             reason = "its heading marks it as a note"
-            result.skipped.append(Omission(entry.number, entry.item.text, reason))
+            result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
             continue
         elif is_note and entry.section == "open":
-            result.skipped.append(Omission(entry.number, entry.item.text, NO_CHECKBOX_REASON))
+            result.skipped.append(UnimportedPart(entry.number, entry.item.text, NO_CHECKBOX_REASON))
             continue
         while ancestors and ancestors[-1][0] < entry.number:
             ancestors.pop()

@@ -8,6 +8,7 @@ from msgspec import Struct, field
 
 from waggle.errors import WaggleError
 from waggle.state.task_entries import State
+from waggle.utils.model import Model
 
 Status = Literal["open", "started", "blocked", "deferred", "done", "cancelled", "unknown"]
 STATUS_BY_STATE: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
@@ -54,10 +55,11 @@ class SourceTask(Struct, kw_only=True):
         return self.id or f"line {self.line}"
 
 
-class Omission(Struct, frozen=True):
-    """A part of a file that did not become a task, with its line number (or 0) and the reason."""
+class UnimportedPart(Model, frozen=True):
+    """A part of a file that was not imported, with the reason."""
 
     line: int
+    """Its line number, or 0 if the format has none."""
     text: str
     reason: str
 
@@ -67,7 +69,7 @@ class ParsedTaskList(Struct, kw_only=True):
 
     format: Format
     tasks: list[SourceTask]
-    skipped: list[Omission] = field(default_factory=list)
+    skipped: list[UnimportedPart] = field(default_factory=list)
     """The parts that are not tasks, such as notes."""
     notes: list[str] = field(default_factory=list)
     scope: str = ""

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from waggle.errors import WaggleError
 from waggle.taskfile.formats.json_values import Record, get_names, get_records, get_text
-from waggle.taskfile.formats.model import Omission, ParsedTaskList, SourceTask, join_sections
+from waggle.taskfile.formats.model import ParsedTaskList, SourceTask, UnimportedPart, join_sections
 from waggle.taskfile.formats.vocabulary import parse_priority, parse_status
 from waggle.taskfile.limits import TASKS_MAX, check_limit
 from waggle.utils.text import format_count, format_truncated_list
@@ -41,7 +41,9 @@ def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None
         siblings = {get_text(child, "id") for child in children}
         result.tasks += [parent, *(_read_subtask(child, parent, siblings) for child in children)]
     result.skipped = [
-        Omission(0, f"tag {name} ({format_count(len(tags[name]), 'task')})", "import it with --tag")
+        UnimportedPart(
+            0, f"tag {name} ({format_count(len(tags[name]), 'task')})", "import it with --tag"
+        )
         for name in used
         if name != tag
     ]

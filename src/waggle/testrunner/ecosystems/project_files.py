@@ -11,6 +11,7 @@ from itertools import islice
 
 from waggle.utils.files import read_first_bytes
 from waggle.utils.parsing import (
+    get_table,
     parse_json,
     parse_toml,
 )
@@ -69,10 +70,11 @@ class Project:
         """Return the content of a TOML or JSON file, or {} if it is malformed."""
         try:
             text = self.read_text(name)
-            parsed = parse_json(text or "{}") if name.endswith(".json") else parse_toml(text)
+            return get_table(
+                parse_json(text or "{}") if name.endswith(".json") else parse_toml(text)
+            )
         except ValueError:  # the project's own tools will report it
             return {}
-        return parsed if isinstance(parsed, dict) else {}
 
     @cached_property
     def files(self) -> tuple[str, ...]:

@@ -8,7 +8,6 @@ can die at any moment and the others continue.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import threading
 from functools import partial
 from itertools import islice
@@ -19,6 +18,7 @@ from waggle.state import claims
 from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import format_local_time, shorten_id
+from waggle.utils.waiting import wait_at_most
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling import checkpoint_sync
@@ -113,9 +113,8 @@ class Worker:
                 self._report_delayed_retries(snapshot)
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
                 pause_s = self._companion.clamp_to_next_round(pause_s)
-                with contextlib.suppress(TimeoutError):  # others may have written by then
-                    async with asyncio.timeout(self._clamp_to_end_time(snapshot, pause_s)):
-                        await self.wakeup.wait()
+                # Others may have written by the end of the pause.
+                await wait_at_most(self.wakeup.wait(), self._clamp_to_end_time(snapshot, pause_s))
                 self.wakeup.clear()  # later events may be missing from the next snapshot
                 self._companion.collect_finished_round()
                 snapshot, pause_s = await self._refresh_and_reload_config()

@@ -46,13 +46,8 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     """The directory that relative paths in agent commands refer to."""
     jobs: int | None
     """The number of concurrent agents, or None for one of each."""
-    race: int
-    joins: bool
-    cheapest_first: bool = False
-    labels: tuple[str, ...]
-    until_ms: int | None
-    max_tasks: int | None
-    land: bool
+    options: WorkerOptions
+    """The user's options. Those that depend on the policy are filled in for each target."""
     silence_s: float
     """How long a client may go without a response from its model."""
     reviewer: str | None
@@ -150,20 +145,14 @@ class WorkerFactory:
             arguments.directory,
             lambda message: self._listen(Event(event="set_up", task="", message=message)),
         )
-        options = WorkerOptions(
+        options = replace(
+            arguments.options,
             agents=tuple(
                 self._anchor_paths(agent, target_commit) for agent in effective_policy.agents
             ),
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
             jobs=arguments.jobs or len(effective_policy.agents),
-            race=arguments.race,
-            joins=arguments.joins,
-            cheapest_first=arguments.cheapest_first,
-            labels=arguments.labels,
-            until_ms=arguments.until_ms,
-            max_tasks=arguments.max_tasks,
-            land=arguments.land,
             budget_microusd=_to_microusd(effective_policy.budget.night),
             task_microusd=_to_microusd(effective_policy.budget.task),
             since_ms=_get_last_noon_ms(self._now_ms()),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import structs
 
 from waggle.commands.device.checks.findings import Diagnoses, make_note, make_ok
-from waggle.sandbox.base import BackendName, Sandbox
+from waggle.sandbox.base import BackendName, RejectedBackend, Sandbox
 from waggle.utils.model import Model
 
 _CAPABILITY_TEXTS = {
@@ -48,14 +48,6 @@ _CAPABILITY_TEXTS = {
 _COMPARISON_HINT = "docs/concepts/security.md compares the sandbox backends."
 
 
-class RejectedBackend(Model, frozen=True, kw_only=True):
-    """A better sandbox backend, and why it is not used."""
-
-    backend: BackendName
-    reason: str
-    next_step: str
-
-
 class Protection(Model, frozen=True, kw_only=True):
     """The sandbox backend that is used here, and what it does."""
 
@@ -72,7 +64,7 @@ def build_report(sandbox: Sandbox) -> Protection:
         backend=sandbox.name,
         capabilities=structs.asdict(sandbox.capabilities),
         canary=list(sandbox.canary_observations),
-        rejected=[RejectedBackend(**structs.asdict(item)) for item in sandbox.rejections],
+        rejected=list(sandbox.rejections),
     )
 
 

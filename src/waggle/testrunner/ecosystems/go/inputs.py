@@ -16,6 +16,7 @@ from waggle.testrunner.ecosystems.calls import (
     TestCall,
     add_variants,
 )
+from waggle.testrunner.ecosystems.go.canaries import PACKAGE_CLAUSE
 from waggle.testrunner.ecosystems.literals import CaseTable, Tokens
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.files import write_file
@@ -25,7 +26,6 @@ _LITERAL_NAMES = frozenset(
      "int64", "uint", "uint8", "uint16", "uint32", "uint64", "float32", "float64", "map"}
 )  # fmt: skip
 _FUNCTION = re.compile(r"^func (\w+)[(\[]", re.MULTILINE)
-_PACKAGE = re.compile(r"^package (\w+)", re.MULTILINE)
 _PROBE_TEMPLATE = """\
 package {package}
 
@@ -120,7 +120,7 @@ def _write_probe(
 
 def _read_package_name(directory: str) -> str:
     names = (name for name in sorted(os.listdir(directory)) if re.search(r"(?<!_test)\.go$", name))
-    matches = map(_PACKAGE.search, map(Project(directory, {}).read_text, names))
+    matches = map(PACKAGE_CLAUSE.search, map(Project(directory, {}).read_text, names))
     return next((match[1] for match in matches if match), "main")
 
 

@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
+from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
 from waggle.testrunner.ecosystems.packages.scripts import read_scripts
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.utils.parsing import get_nested, get_table
@@ -25,7 +26,6 @@ _TEST_FILE = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]t
 _RUNNERS = {"vitest": "vitest run", "jest": "jest", "mocha": "mocha", "ava": "ava"}
 _RUNNER_IMPORT = re.compile(r"""["'](?:vitest|@jest/globals)["']""")
 """Shows that a file belongs to another runner, even if an editor has also imported `node:test`."""
-_DEPENDENCY_KEYS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
 _RECURSIVE_PNPM = re.compile(r"pnpm(?: --[\w=-]+)* (?:-r|--recursive)(?!.*bail)(?: [\w:=-]+)+")
 _OTHER_ECOSYSTEM_COMMAND = re.compile(
     r"\b(?:python\d?|pytest|tox|cargo|go|make|mvn|deno|rake|rspec)\b"
@@ -80,7 +80,7 @@ def _uses_modern_yarn(project: Project) -> bool:
 
 def _list_dependencies(project: Project) -> set[str]:
     manifest = project.read_toml_or_json("package.json")
-    return {name for kind in _DEPENDENCY_KEYS for name in get_table(manifest, kind)}
+    return {name for kind in NODE_DEPENDENCY_KINDS for name in get_table(manifest, kind)}
 
 
 def _has_installed_packages(project: Project) -> bool:

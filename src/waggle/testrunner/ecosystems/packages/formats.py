@@ -172,12 +172,17 @@ def _parse_python_lock(text: str) -> _Entries:
 
 # --- JavaScript --------------------------------------------------------------------------------
 
-_NODE_KINDS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
+NODE_DEPENDENCY_KINDS = (
+    "dependencies",
+    "devDependencies",
+    "peerDependencies",
+    "optionalDependencies",
+)
 
 
 def _parse_package_json(text: str) -> _Entries:
     data = parse_json(text)
-    for kind in _NODE_KINDS:
+    for kind in NODE_DEPENDENCY_KINDS:
         yield from get_table(data, kind).items()
     yield from _list_resolver_settings(data, "overrides", "resolutions", "workspaces", "pnpm")
 

@@ -22,7 +22,7 @@ from waggle.testrunner.ecosystems.project_files import (
 )
 from waggle.utils.files import list_dir_if_present
 from waggle.utils.parsing import get_nested
-from waggle.utils.process import run_process
+from waggle.utils.process import run_process, try_run_process
 from waggle.utils.user_dirs import get_home_dir
 
 PROBE_TIMEOUT_S = 20.0
@@ -241,12 +241,9 @@ def find_installed_version(project: Project, python: str, package: str) -> str |
         roots = _list_venv_import_roots(project, os.path.dirname(os.path.dirname(python)))
     else:
         argv = (python, "-c", "import sys; print(*filter(None, sys.path), sep='\\n')")
-        try:
-            completed = run_process(
-                argv, cwd=project.root, environ=project.environ, timeout_s=PROBE_TIMEOUT_S
-            )
-        except OSError:  # the interpreter is missing
-            return None
+        completed = try_run_process(
+            argv, cwd=project.root, environ=project.environ, timeout_s=PROBE_TIMEOUT_S
+        )
         roots = os.fsdecode(completed.stdout).splitlines()
     return next((found.version for found in distributions(name=package, path=roots)), None)
 

@@ -15,7 +15,7 @@ from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 from waggle.utils.parsing import (
     parse_toml,
 )
-from waggle.utils.process import run_process
+from waggle.utils.process import try_run_process
 
 HERE = os.path.dirname(__file__)
 RUSTC_TIMEOUT_S = 20.0
@@ -88,12 +88,9 @@ def _query_host_triple(environ: Mapping[str, str]) -> str | None:
     rustc is run outside the project, which could select its own toolchain and so run code outside
     the sandbox.
     """
-    try:
-        completed = run_process(
-            ("rustc", "-vV"), cwd="/", environ=environ, timeout_s=RUSTC_TIMEOUT_S
-        )
-    except OSError:  # not installed
-        return None
+    completed = try_run_process(
+        ("rustc", "-vV"), cwd="/", environ=environ, timeout_s=RUSTC_TIMEOUT_S
+    )
     match = re.search(rb"^host: ([\w.-]+)$", completed.stdout, re.MULTILINE)
     return match[1].decode() if match else None
 
