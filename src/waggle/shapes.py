@@ -125,7 +125,7 @@ from waggle.commands.shared_files.share import (
 from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
 from waggle.commands.status.token_budget import Section
-from waggle.commands.taskfile.import_tasks import Imported, NotRead
+from waggle.commands.taskfile.import_tasks import Imported
 from waggle.commands.taskfile.render import PageShape, Rendered
 from waggle.commands.tasks.claims import Released, Taken
 from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
@@ -195,7 +195,7 @@ from waggle.sync.git_sync import Exchanged, First, FirstPush, Report
 from waggle.sync.heartbeats import Carried, HeartbeatsExchanged
 from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part
-from waggle.taskfile.formats.model import UnimportedPart
+from waggle.taskfile.formats.model import NotRead, UnimportedPart
 from waggle.taskfile.writer import PlannedChange
 from waggle.testrunner.cross_tests import BroughtTest, DistinguishingTest
 from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust

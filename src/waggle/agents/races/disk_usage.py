@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.runs import uncaptured_files
-from waggle.errors import WaggleError
+from waggle.errors import BusyError, WaggleError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task, find_task, is_removed
@@ -76,9 +76,7 @@ def remove_race_files(space: LocalSpace, usage: RaceDiskUsage) -> bool:
                 return False
             run_dirs.remove_run_dir(usage.runs_dir)
             run_dirs.remove_run_dir(usage.transcript_dir)
-    except WaggleError as error:
-        if error.code != "busy":
-            raise
+    except BusyError:  # the race is running
         return False
     return True
 
@@ -92,9 +90,7 @@ def _is_race_locked(space: LocalSpace, task: Task) -> bool:
     try:
         with lock_race(space, task.id, wait_ms=0):
             return False
-    except WaggleError as error:
-        if error.code != "busy":
-            raise
+    except BusyError:  # the race holds its lock
         return True
 
 

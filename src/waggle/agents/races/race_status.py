@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Collection, Iterator
 
-from waggle.errors import WaggleError
+from waggle.errors import BusyError, WaggleError
 from waggle.ranking import candidates, checks
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
 from waggle.space import LocalSpace
@@ -27,9 +27,7 @@ def lock_race(space: LocalSpace, task: str, wait_ms: int = PROBE_WAIT_MS) -> Ite
     with contextlib.ExitStack() as stack:
         try:
             stack.enter_context(hold_lock(space.store_dir, f"race-{task[:16]}", wait_ms))
-        except WaggleError as error:
-            if error.code != "busy":
-                raise
+        except BusyError as error:
             raise WaggleError(
                 "busy",
                 "this race is already running in another terminal or process",
@@ -46,9 +44,7 @@ def is_race_running(space: LocalSpace, task: str) -> bool:
     try:
         with lock_race(space, task, wait_ms=0):
             return False
-    except WaggleError as error:
-        if error.code != "busy":
-            raise
+    except BusyError:  # the race holds its lock
         return True
 
 

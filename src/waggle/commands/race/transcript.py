@@ -26,7 +26,7 @@ from waggle.clients.output.transcript_render import (
 )
 from waggle.commands.context import Context
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
-from waggle.errors import WaggleError
+from waggle.errors import InvalidError, NotFoundError, WaggleError
 from waggle.log.entry import format_writer
 from waggle.sandbox import capped_log
 from waggle.sandbox.capped_log import LogPart
@@ -325,7 +325,5 @@ def _list_running_slots(context: Context, task: str) -> set[int]:
 def _find_task(context: Context, prefix: str) -> Task | None:
     try:
         return context.resolve_task(prefix)
-    except WaggleError as error:
-        if error.code not in {"not_found", "invalid"}:
-            raise
+    except (NotFoundError, InvalidError):  # the prefix does not name a task
         return None

@@ -30,9 +30,6 @@ SKIPPED_SHOWN_MAX = 10
 """How many skipped lines are printed for each reason. A dry run prints all."""
 
 
-NotRead = UnimportedPart  # the released name
-
-
 class Imported(Model, frozen=True, kw_only=True):
     """The outcome of an import."""
 

@@ -64,6 +64,9 @@ class UnimportedPart(Model, frozen=True):
     reason: str
 
 
+NotRead = UnimportedPart  # the released name
+
+
 class ParsedTaskList(Struct, kw_only=True):
     """The tasks of one file, in the author's order."""
 
