@@ -395,3 +395,11 @@ def test_doctor_changes_nothing(world: World) -> None:
 def test_durations_are_formatted_in_readable_units() -> None:
     formatted = [format_age(ms) for ms in (999, 119_000, 120_000, 7_200_000, 172_800_000)]
     assert formatted == ["0 seconds", "119 seconds", "2 minutes", "2 hours", "2 days"]
+
+
+def test_damaged_settings_of_the_queue_are_an_error(world: World) -> None:
+    space = world.open_space()
+    Path(space.store_dir, "work.json").write_text("")
+    diagnosis = get_diagnosis(run_doctor(world, space), "config")
+    assert diagnosis.severity == "error"
+    assert "work.json" in diagnosis.what
