@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from pathlib import Path
 
 import pytest
 from tests.support.forge.gitea import GiteaWorld
@@ -98,6 +99,11 @@ def open_issues(world: GiteaWorld) -> dict[str, int]:
     return issues
 
 
+def are_settled(project: ForgeProject, devices: tuple[Path, ...]) -> bool:
+    rounds = (project.json("forge", "sync", "--dry-run", cwd=device) for device in devices)
+    return not any(result["planned"] for result in rounds)
+
+
 @pytest.mark.timeout(1800)  # Gitea and the workers start hundreds of processes
 def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: ForgeProject) -> None:
     project, world = forge_project, forge_project.world
@@ -113,6 +119,8 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
     while len(maintainer.merged) < len(issues):
         project.wait_for_workers(maintainer.react, f"more happens after {maintainer.merged}")
     project.wait_for_workers(lambda: not maintainer.driver.list_issues("waggle"), "issues close")
+    # A worker that is stopped during a round leaves its lease, which delays the other device.
+    project.wait_for_workers(lambda: are_settled(project, devices), "nothing is left to record")
     output = "".join(worker.stop() for worker in workers)
 
     texts = {name: project.read_remote_file("main", f"{name}.txt") for name in NAMES}
