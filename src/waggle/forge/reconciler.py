@@ -89,6 +89,21 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     return runner.build_report()
 
 
+def release_abandoned_lease(space: LocalSpace, wait_s: float) -> None:
+    """Release the lease of a round that was cut short, or wait `wait_s` seconds for it to end.
+
+    The log must have been pushed, because the next holder has to see what that round recorded.
+    """
+    lease = ForgeLease(space, _list_remotes(space)[0])
+    lease.acquire(wait_s)  # this device can take over its own lease
+    lease.release()
+
+
+def _list_remotes(space: LocalSpace) -> list[Remote]:
+    """Return the remotes of the log. The first one has the lease."""
+    return sorted(space.resolve_remotes((), os.getcwd()), key=lambda remote: not remote.can_push)
+
+
 def sync_log(
     round_: Round,
     remotes: Sequence[Remote],
@@ -134,9 +149,7 @@ class _RoundRunner:
         if round_.is_dry_run:
             self._plan_all_stages()
             return
-        remotes = sorted(
-            round_.space.resolve_remotes((), os.getcwd()), key=lambda remote: not remote.can_push
-        )
+        remotes = _list_remotes(round_.space)
         # This also publishes what a killed round left in the journal.
         is_synced = self.run_and_record_error(lambda: sync_log(round_, remotes))
         if not self._plan_all_stages() or not is_synced:

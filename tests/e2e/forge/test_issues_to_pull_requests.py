@@ -119,7 +119,7 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
     while len(maintainer.merged) < len(issues):
         project.wait_for_workers(maintainer.react, f"more happens after {maintainer.merged}")
     project.wait_for_workers(lambda: not maintainer.driver.list_issues("waggle"), "issues close")
-    # A worker that is stopped during a round leaves its lease, which delays the other device.
+    # A stopped worker waits only briefly for a slow round to give up its lease.
     project.wait_for_workers(lambda: are_settled(project, devices), "nothing is left to record")
     output = "".join(worker.stop() for worker in workers)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import select
+import shutil
 import socket
 import socketserver
 import threading
@@ -84,3 +85,29 @@ def test_agents_keep_working_while_the_forge_is_down(
     assert [pull.branch for pull in driver.list_pull_requests("waggle/")] == [
         f"waggle/issue-{issue}"
     ]
+
+
+def test_a_worker_that_is_stopped_during_a_round_releases_the_lease(
+    forge_project: ForgeProject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    project = forge_project
+    project.activate_forge()
+    other = project.add_trusted_device()
+    issue = project.world.create_issue("Add notes")
+    agent = project.write_agent("agent", "open('notes.txt', 'w').write('x')")
+    pushing, git = project.marks / "pushing", project.directory / "bin" / "git"
+    git.parent.mkdir()
+    git.write_text(
+        f'#!/bin/sh\ncase "$*" in *push*waggle/issue-*) touch {pushing}; exec sleep 600;; esac\n'
+        f'exec {shutil.which("git")} "$@"\n'
+    )
+    git.chmod(0o755)
+    with monkeypatch.context() as patch:
+        patch.setitem(project.env, "PATH", f"{git.parent}:{project.env['PATH']}")
+        worker = project.start_worker(agent, project.repo_root)
+    project.wait_for_workers(pushing.exists, "a round pushes the branch")
+    worker.stop()
+
+    project.json("forge", "sync", cwd=other)
+    (pull,) = project.world.open_driver().list_pull_requests("waggle/")
+    assert pull.branch == f"waggle/issue-{issue}"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from waggle.commands.context import Context
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced, RoundOptions
@@ -12,6 +14,8 @@ from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 LEASE_WAIT_S = 10.0
 """Short, because a worker that is stopped waits for its current round."""
+RELEASE_WAIT_S = 2.0
+"""How long a stopped worker waits for a round that still holds the lease."""
 UNCONFIGURED_INTERVAL_S = 3600.0
 """Without `[forge]` there is nothing to poll. A new target commit triggers a round anyway."""
 
@@ -25,6 +29,7 @@ class ForgePoller:
         self._factory = factory
         self._name = f"{worker_name}-forge"
         self._result: ForgeSynced | None = None
+        self._is_round_unfinished = False
         self._notes: tuple[str, ...] = ()
         self._reported: set[tuple[str, str]] = set()
         """The subject and error code of each problem that was reported and has not ended."""
@@ -46,7 +51,16 @@ class ForgePoller:
             build_test_env=lambda: self._factory.test_env,
             wait_s=LEASE_WAIT_S,
         )
+        self._is_round_unfinished = True
         self._result = self._reconcile(round_options)
+
+    def release_lease(self) -> None:
+        """Release the forge's lease if the worker was stopped during a round."""
+        if self._is_round_unfinished:
+            from waggle.forge import reconciler  # slow to load, and most workers have no forge
+
+            with suppress(WaggleError), self._context.open_space() as space:  # or else it expires
+                reconciler.release_abandoned_lease(space, RELEASE_WAIT_S)
 
     def _reconcile(self, options: RoundOptions) -> ForgeSynced:
         shared = self._context
@@ -69,6 +83,7 @@ class ForgePoller:
 
     def report_round(self) -> None:
         """Emit the problems and notes of the latest round that the previous one did not have."""
+        self._is_round_unfinished = False
         if (result := self._result) is None:
             return
         emit, self.problems = self._context.emit, result.failed

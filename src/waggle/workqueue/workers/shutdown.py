@@ -39,6 +39,9 @@ class Stoppable(Protocol):
     def release_reservations(self) -> None:
         """Release its reservations in the ledger."""
 
+    def release_companion_lease(self) -> None:
+        """Release the lease of the forge round that the stop cut short, if there is one."""
+
     def push_all_checkpoints(self) -> str | None:
         """Push the checkpoints of its unfinished attempts, and return why that failed, or None."""
 
@@ -171,6 +174,8 @@ class Shutdown:
         await self._call_until(CHECKPOINTS_DEADLINE_S, worker.release_reservations, None)
         checkpoint_error = await pushing
         is_log_sent = await self._call_until(EXIT_DEADLINE_S, self._send_log, default=False)
+        if is_log_sent:  # otherwise the next holder could repeat what that round did
+            await self._call_until(EXIT_DEADLINE_S, worker.release_companion_lease, None)
         self._executor.abandons_calls = True
         return Handover(
             is_saved=is_saved, checkpoint_error=checkpoint_error, is_log_sent=is_log_sent

@@ -162,6 +162,11 @@ class Worker:
         """Release the reservations in the ledger that stopped attempts have left."""
         self.running.release_reservations()
 
+    def release_companion_lease(self) -> None:
+        """Release the lease that a round of the companion held when it was abandoned."""
+        if self.context.companion is not None:
+            self.context.companion.release_lease()
+
     def _raise_if_forge_tasks_were_refused(self, snapshot: Snapshot) -> None:
         refusal = self.attempts.forge_guard.refusal
         ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")

@@ -71,6 +71,9 @@ class Companion(Protocol):
     def report_round(self) -> None:
         """Report those errors. A round that the worker's stop cut short is not reported."""
 
+    def release_lease(self) -> None:
+        """Release what such a round still holds. The log has been pushed by then."""
+
 
 class WorkerContext(Struct, frozen=True, kw_only=True):
     """A worker's external dependencies."""

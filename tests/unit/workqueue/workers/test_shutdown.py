@@ -14,7 +14,8 @@ from waggle.workqueue.workers.shutdown import Shutdown
 class StuckWorker:
     """A worker that is stopped during a call that cannot be interrupted, like a forge request."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_online: bool) -> None:
+        self.is_online = is_online
         self.steps: list[str] = []
         self.response = threading.Event()
 
@@ -33,17 +34,23 @@ class StuckWorker:
     def release_reservations(self) -> None:
         pass
 
+    def release_companion_lease(self) -> None:
+        self.steps.append("lease")
+
     def push_all_checkpoints(self) -> str | None:
         self.steps.append("checkpoints")
         return "too large"
 
     def send_log(self) -> bool:
         self.steps.append("log")
-        return True
+        return self.is_online
 
 
-def test_call_that_never_returns_is_abandoned_and_checkpoints_precede_the_log() -> None:
-    worker = StuckWorker()
+@pytest.mark.parametrize(("is_online", "last_steps"), [(True, ["log", "lease"]), (False, ["log"])])
+def test_call_that_never_returns_is_abandoned_and_the_handover_keeps_its_order(
+    *, is_online: bool, last_steps: list[str]
+) -> None:
+    worker = StuckWorker(is_online=is_online)
 
     async def supervise() -> None:
         supervisor = asyncio.current_task()
@@ -56,4 +63,4 @@ def test_call_that_never_returns_is_abandoned_and_checkpoints_precede_the_log() 
             asyncio.run(supervise())
     finally:
         worker.response.set()
-    assert worker.steps == ["release", "checkpoints", "log"]
+    assert worker.steps == ["release", "checkpoints", *last_steps]
