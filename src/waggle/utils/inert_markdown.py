@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable
 
 from markdown_it import MarkdownIt
+from markdown_it.rules_inline import StateInline
 from markdown_it.token import Token
 
 from waggle.utils.markdown import disarm_source, escape_markdown
@@ -17,12 +18,32 @@ from waggle.utils.text import remove_invisible
 
 HEADING_LEVEL_MIN = 3
 """Higher headings are waggle's own, so that an agent cannot imitate its sections."""
-_PARSER = MarkdownIt("commonmark", {"html": False}).enable("table")
+_URL_AFTER_SCHEME = re.compile(
+    r"(?:(?<=http)|(?<=https))://(?:[\w./~%+=?#:,-]|&(?!#?\w+;))+(?<![_~.,:?])"
+)
+_SYNTAX_IN_URL = re.compile(r"~|(?<![^\W_])_|_(?![^\W_])")
 _ACTIVE_OUTSIDE_CODE = re.compile(r"<\S|@\S|\][(\[]|\[\[|&[#\w]+;|[`|]|\\$|^$")
 _PLAIN_LANGUAGE = re.compile(
     r"(?!mermaid|\w*uml|vega|\w+json|stl|glql|math|suggestion)[a-z][a-z0-9+]{0,15}(?!\S)"
 )
 """Hosts draw or run code blocks in the excluded languages, and some of those can load images."""
+
+
+def _encode_syntax_in_url(url: str) -> str:
+    """Percent-encode what would be escaped in `url`, because a host's link keeps the backslash."""
+    return _SYNTAX_IN_URL.sub(lambda match: f"%{ord(match[0]):X}", url)
+
+
+def _parse_bare_url(state: StateInline, is_silent: bool) -> bool:  # noqa: FBT001 - a parser rule
+    """Take the rest of a bare URL as text, so that `__init__.py` in it is not emphasis."""
+    if match := _URL_AFTER_SCHEME.match(state.src, state.pos, state.posMax):
+        state.pending += "" if is_silent else _encode_syntax_in_url(match[0])
+        state.pos = match.end()
+    return match is not None
+
+
+_PARSER = MarkdownIt("commonmark", {"html": False}).enable("table")
+_PARSER.inline.ruler.after("text", "bare_url", _parse_bare_url)
 
 
 def render_inert_markdown(text: str) -> str:
@@ -92,4 +113,4 @@ def _render_container(token: Token, parts: list[str]) -> str:
 
 def _format_link(label: str, address: object) -> str:
     # The delimiters keep the label from completing a mention or an entity that precedes it.
-    return f"{label and f'*{label}* '}({escape_markdown(str(address))})"
+    return f"{label and f'*{label}* '}({escape_markdown(_encode_syntax_in_url(str(address)))})"

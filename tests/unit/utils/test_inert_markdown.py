@@ -1,6 +1,7 @@
 """An agent's Markdown keeps its layout on a git host and triggers nothing."""
 
 import re
+from urllib.parse import unquote
 
 import pytest
 from hypothesis import given
@@ -62,3 +63,13 @@ def test_what_a_host_would_act_on_is_rewritten(text: str, expected: str) -> None
 
 def test_deep_emphasis_is_rendered() -> None:
     assert "deep" in render_inert_markdown(f"{'*' * 2000}deep{'*' * 2000}")
+
+
+@given(
+    path=st.lists(st.sampled_from([*"a1_~/.-#?=&", "__init__"]), max_size=8).map("".join),
+    form=st.sampled_from(["{}", "See {}.", "_{}_", "[docs]({})", "<{}>", "- ({})"]),
+)
+def test_a_url_still_leads_to_its_address(path: str, form: str) -> None:
+    """A host makes a link of a bare URL as it is written, with any backslash in it."""
+    url = f"https://example.com/{path}z"
+    assert url in unquote(render_inert_markdown(form.format(url)))
