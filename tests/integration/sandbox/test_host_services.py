@@ -132,6 +132,10 @@ def test_sweep_stops_a_service_after_a_power_cut(
     record = path.read_text()
     path.write_text(json.dumps({**json.loads(record), "hostname": "elsewhere"}))
     assert "started on elsewhere" in sweep(workspace)[0]
+    path.write_text(record[:-1])
+    (warning,) = sweep(workspace)
+    assert "its record is damaged" in warning
+    assert warning.endswith(f"remove {path.parent}")
     assert workspace.count_marks("stopped") == 0
     path.write_text(record)
     wait_until(lambda: sweep(workspace) == [] and not list_records(workspace), "it is swept")

@@ -218,11 +218,16 @@ def stop_abandoned_services(runs_dir: str, environ: Mapping[str, str]) -> list[s
 
 
 def _stop_if_abandoned(directory: str, environ: Mapping[str, str]) -> str:
-    record = read_cache_file(os.path.join(directory, keeper.RECORD_FILE), _Record)
+    record_path = os.path.join(directory, keeper.RECORD_FILE)
     with contextlib.suppress(BlockingIOError, FileNotFoundError):  # it is in use, or was stopped
         # Another user's record must never choose what this user runs.
-        if record is not None and os.lstat(directory).st_uid == os.getuid():
+        if os.path.exists(record_path) and os.lstat(directory).st_uid == os.getuid():
             with _lock_service_dir(directory) as lock:
+                record = read_cache_file(record_path, _Record)
+                if record is None:
+                    return (
+                        _describe_damaged_record(directory) if os.path.exists(record_path) else ""
+                    )
                 if record.hostname != socket.gethostname():
                     problem = f"it was started on {record.hostname}, and only there can it stop"
                     return _describe_leftover(directory, record, problem)
@@ -279,4 +284,11 @@ def _describe_leftover(directory: str, record: _Record, problem: str) -> str:
         f"service {sanitize_line(record.name)} ({record.run_id}) may still be running: "
         f"{sanitize_line(problem.strip(), MESSAGE_CHARS_MAX)}. `waggle services` tries again to "
         f"stop it. If you have stopped it yourself, remove {directory}"
+    )
+
+
+def _describe_damaged_record(directory: str) -> str:
+    return (
+        "a service may still be running, and waggle cannot stop it because its record is damaged. "
+        f"Stop it yourself (`docker compose ls` lists Compose projects), then remove {directory}"
     )
