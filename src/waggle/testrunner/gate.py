@@ -36,7 +36,7 @@ from waggle.testrunner.visibility import check_change_was_seen
 from waggle.utils.text import WITHHELD_TEXT
 
 _NO_MUTATION = (
-    "not checked for code that subverts assertions: no test has an expected value to change"
+    "not checked for code that subverts assertions: found no expected value that waggle can change"
 )
 
 
