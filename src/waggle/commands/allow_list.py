@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from waggle.agents.settings_files import RACE_HOSTS_FILE
 from waggle.commands.context import Context
 from waggle.commands.local_servers import warn_about_local_servers
 from waggle.errors import WaggleError
@@ -20,7 +21,6 @@ from waggle.utils.files import read_file, write_private_file
 from waggle.workqueue.settings import policy
 from waggle.worktree import commits
 
-_RACE_HOSTS_FILE = "network.json"
 _FORGE_TABLE = re.compile(rb"""^[ \t\["']*forge["']?[ \t]*[].=]""", re.MULTILINE)
 
 
@@ -107,7 +107,7 @@ def announce_allow_list(context: Context, sandbox: Sandbox) -> None:
 def save_race_hosts(context: Context, task: Task, added: Sequence[str]) -> None:
     """Keep a race's `--network` values in the file in which earlier versions look for them."""
     if added:
-        path = context.space.get_run_path(task.id, _RACE_HOSTS_FILE)
+        path = context.space.get_run_path(task.id, RACE_HOSTS_FILE)
         write_private_file(path, msgspec.json.encode(added).decode())
 
 

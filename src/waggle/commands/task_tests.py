@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
+from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.commands.context import Context
 from waggle.commands.test_config import (
     build_environment,
@@ -21,8 +22,6 @@ from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.utils.files import read_saved_file
 from waggle.workqueue.settings.test_config import TestOptions
-
-RACE_REQUEST_FILE = "asked.json"
 
 
 class _RaceOptions(TestOptions, frozen=True, kw_only=True):

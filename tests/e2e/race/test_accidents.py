@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+
 from tests.support.race.workspace import PYTHON, TEST, Workspace
 
 
@@ -30,15 +32,20 @@ def test_later_runs_neither_see_nor_skip_the_hidden_tests(workspace: Workspace) 
     workspace.waggle("race", "--task", task, "--agent", workspace.write_agent("bob", look))
     assert "sees False" in workspace.waggle("transcript", "bob").out
 
+    workspace.json("clean", "--yes")
+    assert "there is no transcript" in workspace.waggle("transcript", "bob").out
+    noter = workspace.write_agent("noter", f"{look}\nopen('note.md', 'w').write('x')")
+    revised = workspace.waggle("remark", "fixer", "add a note", "--agent", noter, "--json")
+    assert (revised.status, revised.result["result"]["verdict"]["is_untested"]) == (0, False)
+    assert "sees False" in workspace.waggle("transcript", "noter").out
+
     (saved,) = (workspace.repo_root / ".git").rglob("asked.json")
     saved.write_text("")
     assert workspace.expect_error("check", "fixer")[1]["code"] == "damaged"
     assert workspace.expect_error("race", "--resume", "--task", task)[1]["code"] == "damaged"
 
-    workspace.json("clean", "--yes")
-    assert "there is no transcript" in workspace.waggle("transcript", "bob").out
-    noter = workspace.write_agent("noter", "open('note.md', 'w').write('x')")
-    revised = workspace.waggle("remark", "fixer", "add a note", "--agent", noter, "--json")
+    shutil.rmtree(saved.parent)
+    revised = workspace.waggle("remark", "fixer", "add the note", "--agent", noter, "--json")
     assert (revised.status, revised.result["result"]["verdict"]["is_untested"]) == (10, True)
 
 

@@ -9,9 +9,12 @@ from tests.support.race.workspace import Workspace
 
 
 def list_race_dirs(workspace: Workspace) -> list[Path]:
-    """Return the race directories in the cache and in the store."""
-    roots = (workspace.repo_root / ".git/waggle/runs", *workspace.worktrees.glob("*"))
-    return [race_dir for root in roots if root.is_dir() for race_dir in root.iterdir()]
+    """Return the race directories in the cache, and each race's output in the store."""
+    stored = (workspace.repo_root / ".git/waggle/runs").glob("*/*")
+    return [
+        *workspace.worktrees.glob("*/*"),
+        *(path for path in stored if path.name != "asked.json"),
+    ]
 
 
 def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace) -> None:

@@ -2,7 +2,7 @@
 
 A race's results are in the log and in git. A run directory is kept only for a reason (its agent can
 be resumed, or some of its work could not be saved), so this module reports that reason and never
-removes such a race.
+removes such a race. A race's settings are never removed.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.runs import uncaptured_files
+from waggle.agents.settings_files import SETTINGS_FILES
 from waggle.errors import BusyError, WaggleError
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_latest_checkpoints, list_runs
@@ -52,7 +53,11 @@ def list_race_disk_usage(space: LocalSpace, worktrees: str) -> list[RaceDiskUsag
         except WaggleError:
             continue  # belongs to another space
         transcripts, directory = os.path.join(logs, name), os.path.join(trees, name)
-        stats = [os.lstat(path) for root in (transcripts, directory) for path in _walk_paths(root)]
+        outputs = _list_output_paths(transcripts)
+        if not outputs and not os.path.isdir(directory):
+            continue  # only its settings are left
+        paths = (*outputs, *(path for root in (*outputs, directory) for path in _walk_paths(root)))
+        stats = [os.lstat(path) for path in paths]
         usages.append(
             RaceDiskUsage(
                 task=task,
@@ -74,11 +79,17 @@ def remove_race_files(space: LocalSpace, usage: RaceDiskUsage) -> bool:
         with lock_race(space, usage.task.id):
             if _find_keep_reason(space, usage.task, usage.runs_dir):
                 return False
-            run_dirs.remove_run_dir(usage.runs_dir)
-            run_dirs.remove_run_dir(usage.transcript_dir)
+            for path in (usage.runs_dir, *_list_output_paths(usage.transcript_dir)):
+                run_dirs.remove_run_dir(path)
     except BusyError:  # the race is running
         return False
     return True
+
+
+def _list_output_paths(transcript_dir: str) -> list[str]:
+    """Return what is directly in `transcript_dir`, except for the race's settings."""
+    names = os.listdir(transcript_dir) if os.path.isdir(transcript_dir) else []
+    return [os.path.join(transcript_dir, name) for name in names if name not in SETTINGS_FILES]
 
 
 def _walk_paths(directory: str) -> Iterator[str]:

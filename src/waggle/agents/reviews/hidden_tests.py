@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
+from waggle.agents.settings_files import HIDDEN_TESTS_FILE
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking import candidates, checks
@@ -18,8 +19,6 @@ from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
-
-_SAVED_FILE = "hidden-tests.json"
 
 
 class HiddenTests(Struct, frozen=True, kw_only=True):
@@ -42,12 +41,14 @@ class SavedHiddenTests(Struct, frozen=True, kw_only=True):
 def save_hidden_tests(space: LocalSpace, task: str, hidden: HiddenTests) -> None:
     """Remember the `hidden` tests of `task`, for every command that judges its candidates."""
     saved = SavedHiddenTests(tests=hidden.tests, directory=hidden.directory)
-    write_private_file(space.get_run_path(task, _SAVED_FILE), msgspec.json.encode(saved).decode())
+    write_private_file(
+        space.get_run_path(task, HIDDEN_TESTS_FILE), msgspec.json.encode(saved).decode()
+    )
 
 
 def load_hidden_tests(space: LocalSpace, task: str) -> SavedHiddenTests | None:
     """Return the hidden tests of `task`, or None if this device has none. Raise `damaged`."""
-    path = space.get_run_path(task, _SAVED_FILE)
+    path = space.get_run_path(task, HIDDEN_TESTS_FILE)
     return read_saved_file(path, SavedHiddenTests, "resume the race with its hidden tests")
 
 

@@ -18,6 +18,7 @@ from waggle.agents.races import race_status, run_planning
 from waggle.agents.runs import client_sandbox, prompts
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
+from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.clients import CLIENTS
 from waggle.commands import allow_list
 from waggle.commands.context import Context
@@ -33,7 +34,6 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
-from waggle.commands.task_tests import RACE_REQUEST_FILE
 from waggle.commands.tasks import edit
 from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
