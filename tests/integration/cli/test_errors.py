@@ -265,3 +265,21 @@ def test_repository_of_another_user_requires_safe_directory(workspace: Workspace
     env = {**workspace.env, **{f"GIT_CONFIG_{name}": value for name, value in git_config.items()}}
     assert workspace.json("publish", env=env)["candidate"]
     assert workspace.json("seal", env=env)
+
+
+def test_no_command_leaves_a_task_without_text(workspace: Workspace) -> None:
+    workspace.json("init")
+    plain = workspace.json("task", "add", "Add notes")["task"]["id"]
+    untitled = workspace.json("task", "add", " ", "--prompt", "Add notes")["task"]["id"]
+    workspace.write({"empty.txt": ""})
+    for arguments in (
+        ("task", "add", " \t"),
+        ("task", "add", "Add notes", "--prompt", "\n"),
+        ("task", "edit", plain, "--title", " "),
+        ("task", "edit", plain, "--prompt", " "),
+        ("task", "edit", untitled, "--prompt", ""),
+        ("race", " ", "--agent", "true"),
+        ("race", "@empty.txt", "--agent", "true"),
+    ):
+        assert workspace.expect_error(*arguments)[1]["code"] == "invalid", arguments
+    assert (len(workspace.entries("task.add")), workspace.entries("task.edit")) == (2, [])

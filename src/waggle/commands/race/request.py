@@ -142,7 +142,8 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         leaderboard.require_base_commit(context.space, task)
         return _plan_runs_on_existing_task(context, task, request)
     prompt = context.expand_file_argument(request.prompt or "")
-    title = next((row for row in prompt.splitlines() if row.strip()), "a task").strip()[:200]
+    edit.require_task_text("", prompt)
+    title = prompt.strip().splitlines()[0].strip()[:200]
     full_prompt = "" if title == prompt else prompt
     task_request = edit.TaskAddRequest(
         title=title,

@@ -149,6 +149,16 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
     )
 
 
+def require_task_text(title: str, prompt: str) -> None:
+    """Raise `invalid` if an agent would get only white space as its task."""
+    if not (prompt or title).strip():
+        raise WaggleError(
+            "invalid",
+            "the text that agents would get for this task is blank; nothing was changed",
+            "Describe the work in the prompt, or in the title of a task that has no prompt.",
+        )
+
+
 def _validate_agent_name(name: str | None) -> str:
     """Return `name` if it is a valid agent name, or "" if none is given."""
     return validate_name("agent name", name) if name else ""
@@ -208,6 +218,7 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     from waggle.agents.runs import prompts
 
     prompt = context.expand_file_argument(request.prompt or "")
+    require_task_text(request.title, prompt)
     body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
     written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
     prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
@@ -411,6 +422,9 @@ def _append_text_edit(
     from waggle.commands.tasks import text_edits
 
     space, task = context.space, context.resolve_task(body.task)
+    if body.title or body.prompt is not None:
+        new_prompt = task.body.prompt if body.prompt is None else prompt
+        require_task_text(body.title or task.body.title, new_prompt)
     before = task_text.hash_task_text(space, task)
     if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
         before = ""  # the first call has changed the text already
