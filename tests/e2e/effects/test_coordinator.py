@@ -66,7 +66,7 @@ class Devices:
         self._running.append(process)
         return process
 
-    def waggle(self, device: str, *args: str, status: int = 0) -> Any:  # noqa: ANN401 - JSON
+    def waggle(self, device: str, *args: str, status: int = 0) -> Any:
         """Run a waggle command and return its JSON result."""
         return run_json_in_process(self.directory / device, *args, status=status)
 

@@ -91,7 +91,7 @@ def count_entries(workspace: Workspace) -> int:
     return len(workspace.json("log", "--limit", "0")["entries"])
 
 
-def strip_volatile_fields(result: Any) -> Any:  # noqa: ANN401 - any JSON value
+def strip_volatile_fields(result: Any) -> Any:
     """Return `result` without the fields that depend on when the command ran."""
     if isinstance(result, dict):
         return {

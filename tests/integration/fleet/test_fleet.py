@@ -195,7 +195,7 @@ def drop_interrupted_segment(patch: pytest.MonkeyPatch) -> None:
     """Treat a segment that a crash interrupted as complete."""
     plan = JournalCommitter._plan_segment  # noqa: SLF001 - a bug is planted inside
 
-    def done(self: JournalCommitter, space: str) -> Any:  # noqa: ANN401 - same as the original
+    def done(self: JournalCommitter, space: str) -> Any:
         begun = any(row[3] is None for row in self.journal.list_segments(space))
         return None if begun else plan(self, space)
 

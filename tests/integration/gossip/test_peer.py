@@ -79,7 +79,7 @@ def open_peer(discovery_dir: str) -> Iterator[Callable[..., ObservedPeer]]:
     """Yield a function that opens peers in this process, in one discovery directory."""
     opened: list[ObservedPeer] = []
 
-    def start(replica: str, *spaces: str, **settings: Any) -> ObservedPeer:  # noqa: ANN401 (any setting)
+    def start(replica: str, *spaces: str, **settings: Any) -> ObservedPeer:
         project = settings.pop("project", PROJECT)
         observed = ObservedPeer(
             replica,

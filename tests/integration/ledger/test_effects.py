@@ -146,7 +146,7 @@ def test_effect_done_in_the_logs_stays_done_in_a_recreated_ledger(
 class InterruptedValues(dict[str, bytes]):
     """Values whose iteration is interrupted after the first item."""
 
-    def items(self) -> Any:  # noqa: ANN401 - overrides dict.items
+    def items(self) -> Any:
         yield next(iter(super().items()))
         raise KeyboardInterrupt
 

@@ -36,7 +36,7 @@ TIMEOUT_S = 600
 class InlineExecutor(Executor):
     """Runs each job as soon as it is submitted."""
 
-    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:  # noqa: ANN401
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Run the job synchronously."""
         future: Future[Any] = Future()
         try:

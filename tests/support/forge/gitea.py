@@ -62,7 +62,7 @@ class GiteaWorld:
         }  # fmt: skip
         self.call("POST", "/branch_protections", protection)
 
-    def call(self, method: str, path: str, body: object = None, *, login: str = OWNER) -> Any:  # noqa: ANN401 - any JSON
+    def call(self, method: str, path: str, body: object = None, *, login: str = OWNER) -> Any:
         """Call the API with a path that is relative to the repository."""
         return self.server.call(login, method, self._get_path(path), body)
 

@@ -119,7 +119,7 @@ class GiteaServer:
         url = f"{self.url}/api/v1{path}"
         return self._client.request(method, url, json=body, auth=(login, PASSWORD))
 
-    def call(self, login: str, method: str, path: str, body: object = None) -> Any:  # noqa: ANN401 - any JSON
+    def call(self, login: str, method: str, path: str, body: object = None) -> Any:
         """Call the API as a user, require success and return the JSON."""
         response = self.request(login, method, path, body)
         assert response.is_success, f"{method} {path}: {response.status_code} {response.text}"

@@ -113,14 +113,14 @@ class PeerGroup:
         self.discovery_dir = discovery_dir
         self._all: list[PeerProcess] = []
 
-    def spawn(self, replica: str = "", **settings: Any) -> PeerProcess:  # noqa: ANN401 (any setting)
+    def spawn(self, replica: str = "", **settings: Any) -> PeerProcess:
         """Start a peer, with a new replica id if none is given."""
         settings.setdefault("meeting", self.discovery_dir)
         node = PeerProcess(replica or f"{len(self._all) + 1:04x}" * 8, LiveSettings(**settings))
         self._all.append(node)
         return node
 
-    def start(self, replica: str = "", **settings: Any) -> PeerProcess:  # noqa: ANN401 (any setting)
+    def start(self, replica: str = "", **settings: Any) -> PeerProcess:
         """Start a peer and wait until it is open."""
         node = self.spawn(replica, **settings)
         node.wait_for("open", lambda events: ["open"] in events)

@@ -64,7 +64,7 @@ class Host:
         """The number of its network namespace, as `/proc/PID/ns/net` shows it."""
         return os.fstat(self.handle).st_ino
 
-    def start(self, argv: Sequence[str], **popen: Any) -> subprocess.Popen[Any]:  # noqa: ANN401
+    def start(self, argv: Sequence[str], **popen: Any) -> subprocess.Popen[Any]:
         """Start a program on this host, passing `popen` to `subprocess.Popen`.
 
         The returned `pid` is the program's own. It runs in its own session, so that the tests
@@ -80,7 +80,7 @@ class Host:
         argv: Sequence[str],
         *,
         timeout_s: float = TIMEOUT_S,
-        **popen: Any,  # noqa: ANN401 (anything that Popen takes)
+        **popen: Any,
     ) -> subprocess.CompletedProcess[str]:
         """Run a program on this host and return its status and output.
 

@@ -32,7 +32,7 @@ def server() -> Iterator[socket.socket]:
         yield listener
 
 
-def warn(root: Path, port: int, file: str = ".env", text: str = URL, **policy: Any) -> list[str]:  # noqa: ANN401
+def warn(root: Path, port: int, file: str = ".env", text: str = URL, **policy: Any) -> list[str]:
     ignored = ".env\nlocal*\n*.log\nnode_modules/\ninstance/\n"
     write_project(root, {".gitignore": ignored, "api/a.py": "", file: text.format(port=port)})
     subprocess.run(["git", "init", "-q", str(root)], check=True)

@@ -71,7 +71,7 @@ def make_rounds(source: FeedbackSource, *candidates: str) -> dict[str, Any]:
     return {"feedback": tuple(entries)}
 
 
-def describe_plan(*lanes: Lane, **state: Any) -> list[str]:  # noqa: ANN401 - any field
+def describe_plan(*lanes: Lane, **state: Any) -> list[str]:
     plan = plan_pulls(PullsState(target="main", lanes=lanes, **state), SETTINGS)
     descriptions = (action.describe() for action in plan.actions)
     return [NOTE if text.startswith(NOTE) else text for text in descriptions]

@@ -59,7 +59,7 @@ class FakeClient:
     def send(self, message: object) -> None:
         self.session.receive_line(json.dumps(message).encode())
 
-    def receive(self) -> Any:  # noqa: ANN401 - any JSON value
+    def receive(self) -> Any:
         return self.sent.get(timeout=WAIT_TIMEOUT_S)
 
 

@@ -71,7 +71,7 @@ def copy_with_cp(world: World, repository: Repository) -> Repository:
 
 
 @pytest.mark.parametrize("make", [copy_with_cp, copy_with_tar, restore_from_backup])
-def test_copy_writes_as_new_replica_and_keeps_its_entries(world: World, make) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+def test_copy_writes_as_new_replica_and_keeps_its_entries(world: World, make) -> None:  # type: ignore[no-untyped-def]
     original, committed_task, candidate = create_store_with_work(world)
     old_replica = original.replica
     copy = world.open_space(make(world, original.repository))

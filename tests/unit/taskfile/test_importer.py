@@ -29,7 +29,7 @@ class Device:
         self.context = Context(cwd=str(self.root), environ={}, runtime=self.space.runtime)
         self.context.use_already_open_space(self.space)
 
-    def import_text(self, text: str, name: str = "TODO.md", **options: Any) -> Imported:  # noqa: ANN401 - the command's options
+    def import_text(self, text: str, name: str = "TODO.md", **options: Any) -> Imported:
         (self.root / name).write_text(text)
         result = import_queue(self.context, name, **options)
         assert result.rewritten or (self.root / name).read_text() == text

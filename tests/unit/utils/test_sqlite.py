@@ -39,14 +39,14 @@ def test_opening_outlasts_another_writer(
     class Connection(sqlite3.Connection):
         """Lets the other writer finish as soon as it has made one statement fail."""
 
-        def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:  # noqa: ANN401
+        def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
             try:
                 return super().execute(sql, parameters)
             except sqlite3.OperationalError:
                 other_writer.execute("COMMIT")
                 raise
 
-    def connect(database: str, **options: Any) -> sqlite3.Connection:  # noqa: ANN401
+    def connect(database: str, **options: Any) -> sqlite3.Connection:
         del options["is_lock"]
         return Connection(database, **options)
 

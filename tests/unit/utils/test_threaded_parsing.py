@@ -39,7 +39,7 @@ def test_python_is_parsed_only_while_other_threads_are_locked_out(
 ) -> None:
     parse, was_locked = ast.parse, []
 
-    def observe(source: str, mode: str) -> Any:  # noqa: ANN401 - as `ast.parse`
+    def observe(source: str, mode: str) -> Any:
         was_locked.append(parsing._PYTHON_PARSER_LOCK.locked())  # noqa: SLF001
         return parse(source, mode=mode)
 

@@ -56,7 +56,7 @@ def test_rolled_back_fold_is_retried(world: World, space: LocalSpace) -> None:
     class Failing(TaskFold):
         fails = False
 
-        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def]
             super().apply(tables, entries)
             if self.fails:
                 raise MemoryError
@@ -102,7 +102,7 @@ def test_view_from_another_version_is_detected(world: World, space: LocalSpace) 
     class Newer(TaskFold):
         version = TASK_FOLD.version + 1
 
-        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def]
             """Ignore all entries."""
 
     world.add_task(space)

@@ -118,7 +118,7 @@ class NewerTaskFold(TaskFold):
     version = TASK_FOLD.version + 1
     schema = TASK_FOLD.schema.replace("body TEXT NOT NULL", "body TEXT NOT NULL, more TEXT")
 
-    def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+    def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def]
         tables.db.executemany(
             "INSERT OR IGNORE INTO task(id, by, at, body, more) VALUES(?,?,?,?,'new')",
             [(e.id, e.writer, e.at, e.body.title) for e in entries],
@@ -187,7 +187,7 @@ class FaultyFold(TaskFold):
 
     version = TASK_FOLD.version
 
-    def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+    def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def]
         super().apply(tables, entries)
         for entry in entries:
             tables.db.execute("SELECT ?", (2**63 if "bad" in entry.body.title else 0,))
@@ -225,7 +225,7 @@ def test_storage_error_during_fold_leaves_view_unchanged(world: World, space: Lo
     class Broken(TaskFold):
         version = TASK_FOLD.version
 
-        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+        def apply(self, tables, entries) -> None:  # type: ignore[no-untyped-def]
             super().apply(tables, entries)
             if any(entry.body.title == "second" for entry in entries):
                 raise MemoryError

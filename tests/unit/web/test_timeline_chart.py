@@ -12,7 +12,7 @@ from waggle.agents.races.timeline import build_timeline
 from waggle.web import timeline_chart
 
 
-def make_event(at_s: float, event: Any, slot: int, **fields: Any) -> LoggedEvent:  # noqa: ANN401
+def make_event(at_s: float, event: Any, slot: int, **fields: Any) -> LoggedEvent:
     at_ms = START_MS + int(at_s * 1000)
     return LoggedEvent(event=event, task="", slot=slot, agent="ann", at_ms=at_ms, **fields)
 

@@ -93,7 +93,7 @@ class GitHubState:
         item.updated_at = self.advance_clock()
         return item.updated_at
 
-    def add_item(self, title: str, body: str, author: str, **fields: Any) -> Item:  # noqa: ANN401 - the fields of Item
+    def add_item(self, title: str, body: str, author: str, **fields: Any) -> Item:
         number = len(self.items) + 1
         self.items[number] = Item(
             number=number, title=title, body=body, author=author,

@@ -99,7 +99,7 @@ stand_ins: dict[str, ModuleType] = {}
 import_real_module = builtins.__import__
 
 
-def import_module(name: str, *args: Any, **kwargs: Any) -> ModuleType:  # noqa: ANN401 - passed on
+def import_module(name: str, *args: Any, **kwargs: Any) -> ModuleType:
     module = import_real_module(name, *args, **kwargs)
     if not (args and is_waggle(args[0])):
         return module
