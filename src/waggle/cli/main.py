@@ -277,6 +277,8 @@ def _create_event_listener(
 
 _NOISY_EVENTS = frozenset({"doing", "checkpoint", "check", "planned"})
 """Step-by-step agent activity, which is too verbose to print for a whole queue run."""
+_ALWAYS_SHOWN_EVENTS = frozenset({"notice", "warning"})
+"""Unlike progress, these reach stderr without a terminal too, because agents must see them."""
 _EVENT_LABELS = {"checking": "testing", "reviewing": "review", "going_on": "resumed"}
 
 
@@ -325,13 +327,13 @@ def _print_text(event: Event) -> None:
 
 
 def _print_notice(event: Event) -> None:
-    if event.event == "notice":
+    if event.event in _ALWAYS_SHOWN_EVENTS:
         _print_progress(event)
 
 
 def _print_progress(event: Event) -> None:
     """Print a progress message to stderr, leaving stdout for output that programs read."""
-    if event.event == "notice" or sys.stderr.isatty():
+    if event.event in _ALWAYS_SHOWN_EVENTS or sys.stderr.isatty():
         sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
 
 
