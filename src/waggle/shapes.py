@@ -88,6 +88,7 @@ from waggle.commands.members.trust import (
     TrustDecisionShape,
 )
 from waggle.commands.proposed_tests import ProposedServices, ProposedTests
+from waggle.commands.queue_notices import QueueNotice
 from waggle.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.commands.race.message import SentMessage
 from waggle.commands.race.output import RunShape
@@ -165,7 +166,16 @@ from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.sandbox.base import RejectedBackend
 from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
+from waggle.state.branch import (
+    LandingRefused,
+    LandingStarted,
+    ResultBreaks,
+    ResultChosen,
+    ResultLanded,
+    ResultReoffered,
+    TreeCheck,
+    TreeClaim,
+)
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.costs import Cost
 from waggle.state.duplicate_titles import Similar
@@ -187,6 +197,7 @@ from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.state.targets import TargetAssign, TargetMove, TargetSeen
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.state.task_lists import Counts, Needed, TaskDependency
 from waggle.store.unpushed import Waiting, WithheldCandidates
@@ -320,6 +331,8 @@ __all__ = [
     "Join",
     "Joined",
     "Landed",
+    "LandingRefused",
+    "LandingStarted",
     "LargeContent",
     "LatestRace",
     "Leave",
@@ -362,6 +375,7 @@ __all__ = [
     "Protection",
     "Published",
     "QuestionShape",
+    "QueueNotice",
     "QueueRunResult",
     "QueueSummary",
     "QueuedTaskState",
@@ -387,6 +401,7 @@ __all__ = [
     "ResultBreaks",
     "ResultChosen",
     "ResultLanded",
+    "ResultReoffered",
     "ResumedRun",
     "Retired",
     "ReviewCommentShape",
@@ -427,6 +442,9 @@ __all__ = [
     "StoppedRace",
     "Synced",
     "Taken",
+    "TargetAssign",
+    "TargetMove",
+    "TargetSeen",
     "TaskAdd",
     "TaskAdded",
     "TaskBound",

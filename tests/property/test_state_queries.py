@@ -267,7 +267,8 @@ def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, see
             for entry, body in select_entries(world.entries, ResultBreaks)
             if entry.replica in trusted
         }
-        assert set(branch.list_landed_candidates(view.db, trusted)) == {
+        landings = branch.read_landing_records(view.db, trusted).values()
+        assert {(item.candidate, item.commit) for items in landings for item in items} == {
             (candidate, body.commit)
             for entry, body in select_entries(world.entries, ResultLanded)
             if entry.replica in trusted

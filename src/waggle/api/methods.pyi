@@ -399,6 +399,7 @@ class _Task:
         label: str | Sequence[str] = ...,
         review: bool = ...,
         assignee: str | None = ...,
+        onto: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:
@@ -455,6 +456,7 @@ class _Task:
         no_globs: bool = ...,
         keep: bool = ...,
         supersedes: str | Sequence[str] = ...,
+        onto: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
@@ -795,6 +797,7 @@ class MethodGroup:
         optional: bool = ...,
         tag: str | None = ...,
         rewrite: bool = ...,
+        onto: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Imported:
@@ -888,16 +891,18 @@ class MethodGroup:
         self,
         onto: str | None = ...,
         *,
+        branch: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> BranchShape:
-        """Show what would land, what conflicts and what waits. The integration branch `waggle/next` is the target branch plus one commit for each accepted candidate."""
+        """Show what would land, what conflicts and what waits. The integration branch `waggle/next` is the target branch plus one commit for each accepted candidate. Each further target has its own, `waggle/onto/BRANCH/next`."""
     def land(
         self,
         what: CandidateLike | None = ...,
         *,
         as_: str | None = ...,
         no_verify: bool = ...,
+        onto: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
@@ -920,7 +925,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approvals:
-        """Approve candidates that are waiting for review. Only the operator can approve. Either all of the candidates are approved or none, and tasks that were held for them are released. No agents or tests are run. Approving also undoes a rejection."""
+        """Approve candidates that are waiting for review. Only the operator can approve. Either all of the candidates are approved or none, and tasks that were held for them are released. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
     def reject(
         self,
         results: CandidateLike | Sequence[CandidateLike],

@@ -4,6 +4,7 @@
   context          one invocation: the caller, the directory and the space
   idempotency      decides whether a repeated key asks for the same write
   registry         the module that defines each command
+  queue_notices    tasks on hold, other targets and older devices
   status_refresh   refreshes the queue snapshot after a decision
   verdict_text     formats verdicts and questions as text
   forge_config     the [forge] settings, and the driver for them

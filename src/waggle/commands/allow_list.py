@@ -19,7 +19,6 @@ from waggle.sandbox.services import checks, host
 from waggle.state.tasks import Task
 from waggle.utils.files import read_file, write_private_file
 from waggle.workqueue.settings import policy
-from waggle.worktree import commits
 
 _FORGE_TABLE = re.compile(rb"""^[ \t\["']*forge["']?[ \t]*[].=]""", re.MULTILINE)
 
@@ -109,19 +108,3 @@ def save_race_hosts(context: Context, task: Task, added: Sequence[str]) -> None:
     if added:
         path = context.space.get_run_path(task.id, RACE_HOSTS_FILE)
         write_private_file(path, msgspec.json.encode(added).decode())
-
-
-def describe_settings_change(context: Context, base: str, commit: str) -> str:
-    """Name the settings of later races that `commit` changes, or return "" if it changes none."""
-    try:
-        before, after = (policy.read_policy(context.repository, c).policy for c in (base, commit))
-    except WaggleError:  # a person must look at an invalid file too
-        return f"{policy.POLICY_FILE}, which is invalid before or after it"
-    if before.network != after.network:
-        return "the network allow-list"
-    changed = (
-        change.path for change in commits.list_file_changes(context.repository, base, commit)
-    )
-    if files := before.filter_service_files(changed):
-        return f"{files[0]}, which a service uses outside the sandbox"
-    return policy.describe_test_settings_change(before, after)

@@ -13,6 +13,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.settings.policy import POLICY_FILE
@@ -66,7 +67,7 @@ def load_forge_config(context: Context, onto: Target | None = None) -> ForgeConf
     """Read the settings from the working tree and from `onto`, by default the worker's target."""
     repository = context.repository
     if onto is None:
-        saved = target.load_settings(repository.store_dir)
+        saved = load_settings(repository.store_dir)
         onto = target.fetch_target_branch(repository, saved.onto if saved else "", context.environ)
     active = policy.read_policy(repository, onto.commit).policy.forge
     try:

@@ -11,9 +11,10 @@ from waggle.log.entry import Body, decode_envelope, get_body_fields
 from waggle.log.line import hash_request
 from waggle.space import LocalSpace
 
-_DERIVED_FIELDS = frozenset(
-    {"base", "made", "n", "operator", "over", "signature", "size", "supersedes"}
-)
+_DERIVED_FIELDS = frozenset({
+    "base", "made", "n", "onto", "operator", "over", "parent", "pins_base", "signature", "size",
+    "supersedes",
+})  # fmt: skip
 """Entry fields that are derived from the current state rather than supplied by the caller."""
 
 

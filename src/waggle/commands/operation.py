@@ -106,11 +106,14 @@ def opt(
     *,
     minimum: float | None = None,
     maximum: float | None = None,
+    flag: str = "",
 ) -> Meta:
-    """Mark a parameter as the option `--its-name`, with optional bounds for a number."""
+    """Mark a parameter as the option `--its-name` or `flag`, with optional bounds for a number."""
     if minimum is not None and maximum is None:
         maximum = NUMBER_MAX
-    return Meta(description=description, extra={"metavar": metavar}, ge=minimum, le=maximum)
+    return Meta(
+        description=description, extra={"metavar": metavar, "flag": flag}, ge=minimum, le=maximum
+    )
 
 
 def build_validation_type(hint: Any) -> Any:  # noqa: ANN401 - a type

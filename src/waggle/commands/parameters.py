@@ -154,6 +154,7 @@ def _build_parameter(name: str, annotation: Any, default: object) -> Parameter: 
     if get_origin(value_type) is Literal:
         value_type = tuple(map(str, get_args(value_type)))
     flag = f"--{name.replace('_', '-')}" if len(name) > 1 else f"-{name}"
+    flag = extra.get("flag") or flag
     return Parameter(
         name=name,
         flag="" if extra.get("positional") else PREFERRED_FLAGS.get(flag, flag),

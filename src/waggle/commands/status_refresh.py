@@ -6,27 +6,26 @@ from typing import TYPE_CHECKING
 
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
+from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
-def rebuild_queue_snapshot(context: Context) -> Snapshot:
-    """Rebuild the branches on the most recently used target, without running agents or tests."""
+def rebuild_queue_snapshot(context: Context, name: str = "") -> Snapshot:
+    """Rebuild the branches on the target `name` or the primary one, without running tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.merge.tree_merge import MergeCache
-    from waggle.workqueue.integration import target
+    from waggle.workqueue.integration import target, work_settings
     from waggle.workqueue.landing import saved_settings
     from waggle.workqueue.scheduling import snapshot
     from waggle.workqueue.settings import policy
 
     repository = context.repository
-    settings = target.load_settings(repository.store_dir) or target.WorkSettings()
-    last_snapshot = status_cache.load_status(repository.store_dir)
-    onto = target.fetch_target_branch(
-        repository, last_snapshot.onto if last_snapshot else settings.onto, context.environ
-    )
+    primary = work_settings.load_settings(repository.store_dir) or work_settings.WorkSettings()
+    onto = target.fetch_target_branch(repository, name or primary.onto, context.environ)
+    settings = work_settings.load_settings(repository.store_dir, onto.name) or primary
     required = policy.read_policy(repository, onto.commit).policy
     settings = saved_settings.add_requirements(settings, required, context.make_command_portable)
     return snapshot.take_snapshot(
@@ -34,15 +33,21 @@ def rebuild_queue_snapshot(context: Context) -> Snapshot:
     )
 
 
-def refresh_snapshot(context: Context) -> Snapshot | None:
-    """Take a new snapshot if this clone has one; return None if it has none or that fails.
+def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
+    """Refresh the queues that `tasks` are or were in, and return the first task's snapshot.
 
-    The decision is already in the log, so a failure here must not be reported as its failure.
+    Return None if this clone has no snapshot yet, or if taking one fails. The decision is already
+    in the log, so a failure here must not be reported as its failure.
     """
-    if status_cache.load_status(context.space.store_dir) is None:
+    statuses = status_cache.list_statuses(context.space.store_dir)
+    if not statuses:
         return None
+    targets = load_targets(context.space, tasks).by_task
+    names = [targets[task] for task in tasks if targets.get(task)]
+    names += [status.onto for status in statuses if not status.tasks.keys().isdisjoint(tasks)]
     try:
-        return rebuild_queue_snapshot(context)
+        snapshots = [rebuild_queue_snapshot(context, name) for name in dict.fromkeys(names or [""])]
     except WaggleError as error:
         context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None
+    return snapshots[0]

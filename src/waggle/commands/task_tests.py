@@ -40,7 +40,7 @@ def load_task_options(context: Context, task: Task) -> tuple[TestOptions, str | 
     if race is None and any(
         run.task == task.id for run in list_worker_runs(context.space.refresh_view())
     ):
-        return load_queue_settings(context)
+        return load_queue_settings(context, task.id)
     setup = task.body.setup if context.is_task_from_this_device(task) else None
     return replace(race or TestOptions(), setup=setup), None
 

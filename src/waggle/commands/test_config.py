@@ -24,7 +24,8 @@ from waggle.state.task_lists import has_forge_tasks
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.workqueue.integration import target
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.task_targets import find_task_target
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
@@ -80,10 +81,15 @@ def _read_project_policy(context: Context, commit: str | None) -> LoadedPolicy:
 
 
 def warn_about_unused_settings(context: Context) -> None:
-    """Name what the checkout's `.waggle.toml` sets in vain: unknown or uncommitted settings."""
+    """Name the settings in `.waggle.toml` that are unknown, uncommitted or not for races."""
     committed = _read_project_policy(context, None)
     for warning in committed.warnings:
         context.emit("warning", warning)
+    defaults = WorkPolicy()
+    for name in ("agents", "budget"):
+        if getattr(committed.policy, name) != getattr(defaults, name):
+            message = f"a race does not apply `{name}` in {POLICY_FILE}; only `waggle work` does"
+            context.emit("warning", message)
     with suppress(WaggleError):  # A mistake is reported once it is committed.
         local = policy.parse_policy(allow_list.read_checkout_file(context)).policy
         if not committed.policy.services:  # a first table applies immediately
@@ -102,22 +108,27 @@ def collect_test_options(context: Context, request: object, kind: type[Options])
     )
 
 
-def load_or_create_work_settings(context: Context) -> WorkSettings:
-    """Return the settings of the last local worker, or derive and save the project's defaults."""
-    repository = context.repository
-    settings = target.load_settings(repository.store_dir)
-    if settings is None:
-        commit = target.fetch_target_branch(repository, "", context.environ).commit
-        resolved = resolve_test_config(context, WorkSettings(), commit, detect_in="").settings
-        settings = saved_settings.save_resolved_settings(
-            repository, WorkSettings(added_setup=""), resolved
-        )
-    return settings
+def load_or_create_work_settings(context: Context, onto: str = "") -> WorkSettings:
+    """Return the last local worker's settings for `onto`, by default the primary target.
+
+    If there are none, derive them from that branch and the primary target's, and save them.
+    """
+    repository, store_dir = context.repository, context.repository.store_dir
+    if settings := load_settings(store_dir, onto):
+        return settings
+    branch = target.fetch_target_branch(repository, onto, context.environ)
+    if settings := load_settings(store_dir, branch.selector):
+        return settings
+    options = load_settings(store_dir) or WorkSettings(added_setup="")
+    required = policy.read_policy(repository, branch.commit).policy
+    options = replace(options, onto=branch.selector, tests=() if required.tests else options.tests)
+    resolved = resolve_test_config(context, options, branch.commit, detect_in="").settings
+    return saved_settings.save_resolved_settings(repository, options, resolved)
 
 
-def load_queue_settings(context: Context) -> tuple[WorkSettings, str]:
-    """Return the queue's settings with what the target requires now, and the target's commit."""
-    settings = load_or_create_work_settings(context)
+def load_queue_settings(context: Context, task: str) -> tuple[WorkSettings, str]:
+    """Return the settings of the queue of `task` as its target requires now, and that commit."""
+    settings = load_or_create_work_settings(context, find_task_target(context.space, task))
     commit = target.fetch_target_branch(context.repository, settings.onto, context.environ).commit
     required = policy.read_policy(context.repository, commit).policy
     return saved_settings.add_requirements(

@@ -45,6 +45,7 @@ from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_name, get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.pools import is_enrolled
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 MERGED_WATCHED_MAX = 10
@@ -79,7 +80,9 @@ def _load_linked_task(
     db = round_.space.view.db
     (task,) = list_tasks_by_id(db, [link.task])
     fields = read_task_fields(db, task.id)
-    queued, scheduled = snapshot.queue.tasks[task.id], snapshot.tasks[task.id]
+    queued = snapshot.queue.tasks[task.id]
+    # The state of another target's task is for that target's rounds to report.
+    scheduled = snapshot.tasks.get(task.id) or ScheduledTask(task=task.id, state="running")
     is_merged = pull is not None and pull.state == "merged"
     has_landed = is_merged or scheduled.candidate in snapshot.branch.landed
     status: TaskStatus = "finished" if has_landed or queued.done_manually else "active"
@@ -132,7 +135,7 @@ class _IssueObserver:
         self._snapshot, trusted = round_.take_snapshot(), round_.get_trusted_replicas()
         # Another process may have appended a task since the snapshot. It is not a new issue.
         self._links = round_.read_links(trusted)
-        if not self._links.keys() <= self._snapshot.tasks.keys():
+        if not self._links.keys() <= self._snapshot.queue.tasks.keys():
             round_.discard_snapshot()
             self._snapshot = round_.take_snapshot()
         self._pulls = forge.read_current_pulls(round_.space.view.db, trusted)

@@ -42,7 +42,7 @@ from waggle.forge.round import Round
 from waggle.forge.untrusted_text import format_quote
 from waggle.merge.tree_merge import MergeConflict
 from waggle.state.branch import Blame
-from waggle.state.forge import list_feedback
+from waggle.state.forge import TaskIssueLink, list_feedback
 from waggle.state.forge_entries import COMMENT_CHARS_MAX, ForgePull
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import sanitize_line, shorten_id
@@ -131,6 +131,8 @@ class _Observer:
         for link in (*links, None):
             name = format_issue_branch(link.number) if link else BATCH_BRANCH
             records = tuple(self._records.get(name, ()))
+            if self._serves_other_target(link, records):
+                continue
             if link is None:
                 is_active = self._round.settings.mode == "batch"
             else:
@@ -145,6 +147,14 @@ class _Observer:
                 )
                 lanes.append(lane)
         return lanes
+
+    def _serves_other_target(
+        self, link: TaskIssueLink | None, records: Sequence[ForgePull]
+    ) -> bool:
+        """Return whether the lane of `link`, or else the batch, is left to another target."""
+        ids = [link.task] if link else [item.task for item in records if item.state == "open"]
+        tasks = map(self._snapshot.queue.tasks.get, ids)
+        return any(task.is_for_other_target for task in tasks if task)
 
     def _has_landed(self, task: str) -> bool:
         branch = self._snapshot.review_branch

@@ -33,6 +33,8 @@ Id = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 Oid = Annotated[str, Meta(pattern=r"^[0-9a-f]{40}\Z")]
 """A git object id (SHA-1)."""
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARS_MAX)]
+BranchName = Annotated[str, Meta(max_length=1024, pattern=r"^[^\x00-\x20\x7f~^:?*\[\\]*\Z")]
+"""A branch without `refs/heads/`, or "". It can be neither a revision range nor a refspec."""
 Percent = Annotated[int, Meta(ge=0, le=100)]
 TextHash = Annotated[str, Meta(pattern="^[0-9a-f]{32}\\Z")]
 """The hash of a task's text; see agents/runs/task_text.py."""

@@ -22,6 +22,7 @@ presence.py          which agents are alive and which are silent
 replicas.py          the replicas whose logs are known
 retirement.py        which devices have finished for good
 branch.py            test results and landings of the integration branch
+targets.py           the branch that each task is meant for
 pauses.py            whether queue work is paused
 costs.py             what agents cost
 query_costs.py       the cost of planning and judging queries

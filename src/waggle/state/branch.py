@@ -7,17 +7,32 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Annotated, ClassVar
+from itertools import starmap
+from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, LeaseSeconds, Oid
+from waggle.log.entry import (
+    Agent,
+    Body,
+    BranchName,
+    Count,
+    Entry,
+    ExitStatus,
+    Id,
+    LeaseSeconds,
+    Oid,
+)
 from waggle.view.view import Tables, build_upsert_sql, decode_json_strings, encode_json_array
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
 LANDED_MAX = 256
 """The number of candidates that one entry can name."""
+QUEUE_RULES = 1
+"""The version of the rules for what may land. Version 1 added targets and final landings."""
+RECORDING_AGENT = Agent(name="waggle-branch")
+"""The author of the entries that record targets and landings."""
 TestsDigest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
 TestName = Annotated[str, Meta(max_length=1024)]
 TestNames = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
@@ -51,6 +66,8 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Tests that failed and then passed on this tree."""
     output: Annotated[str, Meta(max_length=OUTPUT_CHARS_MAX)] = ""
     """What the failing tests printed, for the agent that is asked to fix them."""
+    rules: Count = 0
+    """The `QUEUE_RULES` of the device's version."""
 
 
 class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -79,14 +96,54 @@ class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
     candidate: Id
 
 
-class ResultLanded(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The target branch contains these candidates, squashed, so its history does not name them."""
+LandingStep = Literal["started", "refused", "landed", "reoffered"]
 
-    KIND: ClassVar[str] = "result.landed"
+
+class LandingEntry(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A step in landing some candidates on a branch."""
+
+    STEP: ClassVar[LandingStep]
     REFS: ClassVar[tuple[str, ...]] = ("candidates",)
     candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
     commit: Oid
-    """The first commit of the target branch that contains them."""
+    onto: BranchName = ""
+    """Empty in the entries of earlier versions."""
+    local: bool = False
+    """Whether the branch is this device's own, and not a remote's."""
+
+
+class LandingStarted(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """A device is about to move the branch to `commit`."""
+
+    KIND: ClassVar[str] = "result.landing"
+    STEP: ClassVar[LandingStep] = "started"
+
+
+class LandingRefused(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """That device knows that it did not move the branch."""
+
+    KIND: ClassVar[str] = "result.not_landed"
+    STEP: ClassVar[LandingStep] = "refused"
+
+
+class ResultLanded(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """The branch has had `commit`, whose history contains these candidates."""
+
+    KIND: ClassVar[str] = "result.landed"
+    STEP: ClassVar[LandingStep] = "landed"
+
+
+class ResultReoffered(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """A person lets these candidates land again, because the branch lacks them at `commit`."""
+
+    KIND: ClassVar[str] = "result.reoffered"
+    STEP: ClassVar[LandingStep] = "reoffered"
+
+
+def split_candidates(candidates: Sequence[str]) -> list[tuple[str, ...]]:
+    """Split `candidates` into groups that each fit into one entry."""
+    starts = range(0, len(candidates), LANDED_MAX)
+    return [tuple(candidates[start : start + LANDED_MAX]) for start in starts]
 
 
 SCHEMA = """
@@ -100,8 +157,11 @@ CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, 
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
 CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
-CREATE TABLE result_landed(candidate TEXT, replica TEXT, commit_id TEXT, at INTEGER NOT NULL,
-  PRIMARY KEY(candidate, replica, commit_id)) WITHOUT ROWID;
+CREATE TABLE landing(at INTEGER, replica TEXT, candidate TEXT, step TEXT, commit_id TEXT, onto TEXT,
+  is_local INTEGER, PRIMARY KEY(at, replica, candidate, step, commit_id, onto, is_local))
+  WITHOUT ROWID;
+CREATE TABLE queue_rules(replica TEXT PRIMARY KEY, rules INTEGER NOT NULL, at INTEGER NOT NULL)
+  WITHOUT ROWID;
 """
 _UPSERT_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
   SET at = min(at, excluded.at), ends_ms = max(ends_ms, excluded.ends_ms)"""
@@ -113,10 +173,7 @@ _UPSERT_CHECK = build_upsert_sql(
 _UPSERT_BREAKS = build_upsert_sql(
     "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
 )
-_UPSERT_LANDED = """INSERT INTO result_landed VALUES(?,?,?,?)
-  ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
-
-
+_UPSERT_RULES = build_upsert_sql("queue_rules", "replica", "rules, at")
 _UPSERT_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
   ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
 
@@ -125,9 +182,10 @@ class BranchFold:
     """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
 
     name = "branch"
-    version = 4
+    version = 5
     kinds: tuple[type[Body], ...] = (
-        TreeClaim, TreeCheck, ResultBreaks, ResultChosen, ResultLanded,
+        TreeClaim, TreeCheck, ResultBreaks, ResultChosen,
+        LandingStarted, LandingRefused, ResultLanded, ResultReoffered,
     )  # fmt: skip
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = {
@@ -135,7 +193,8 @@ class BranchFold:
         "tree_check": "SELECT * FROM tree_check ORDER BY tree, tests, replica",
         "result_breaks": "SELECT * FROM result_breaks ORDER BY candidate, replica",
         "result_chosen": "SELECT * FROM result_chosen ORDER BY candidate, replica",
-        "result_landed": "SELECT * FROM result_landed ORDER BY candidate, replica, commit_id",
+        "landing": "SELECT * FROM landing ORDER BY 1, 2, 3, 4, 5, 6, 7",
+        "queue_rules": "SELECT * FROM queue_rules ORDER BY replica",
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -162,6 +221,7 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
             body.output,
         )
         db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
+        db.execute(_UPSERT_RULES, (replica, body.rules, entry.at))
     elif isinstance(body, ResultBreaks):
         blame_columns = (
             body.without,
@@ -173,9 +233,10 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
         db.execute(_UPSERT_BREAKS, (body.candidate, replica, *blame_columns, entry.at))
     elif isinstance(body, ResultChosen):
         db.execute(_UPSERT_CHOSEN, (body.candidate, replica, entry.at))
-    elif isinstance(body, ResultLanded):
-        rows = [(candidate, replica, body.commit, entry.at) for candidate in body.candidates]
-        db.executemany(_UPSERT_LANDED, rows)
+    elif isinstance(body, LandingEntry):
+        step = (body.STEP, body.commit, body.onto, body.local)
+        rows = [(entry.at, replica, candidate, *step) for candidate in body.candidates]
+        db.executemany("INSERT OR IGNORE INTO landing VALUES(?,?,?,?,?,?,?)", rows)
 
 
 # --- Queries -------------------------------------------------------------------------------------
@@ -260,13 +321,48 @@ def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[st
     return dict(rows.fetchall())
 
 
-def list_landed_candidates(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tuple[str, str]]:
-    """Return the candidates that `trusted` devices found in the target, each with its commit."""
-    return db.execute(
-        "SELECT DISTINCT candidate, commit_id FROM result_landed"
-        " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY at, candidate, commit_id",
+class LandingRecord(Struct, frozen=True, order=True, gc=False):
+    """What a `LandingEntry` says about one candidate."""
+
+    at: int
+    replica: str
+    candidate: str
+    step: LandingStep
+    commit: str
+    onto: str = ""
+    is_local: bool = False
+
+
+def read_landing_records(
+    db: sqlite3.Connection, trusted: Iterable[str], extra: Iterable[LandingRecord] = ()
+) -> dict[str, list[LandingRecord]]:
+    """Return each candidate's landings, and its started ones without an outcome, oldest first.
+
+    The records are those of `trusted` devices, and `extra`. A new offer cancels all before it.
+    """
+    rows = db.execute(
+        "SELECT * FROM landing WHERE replica IN (SELECT value FROM json_each(?))",
         (encode_json_array(trusted),),
-    ).fetchall()
+    )
+    in_force: dict[str, list[LandingRecord]] = {}
+    for record in sorted([*starmap(LandingRecord, rows), *extra]):
+        kept = in_force.setdefault(record.candidate, [])
+        if record.step == "reoffered":
+            kept.clear()
+            continue
+        intent = ("started", record.replica, record.commit)
+        intents = [item for item in kept if (item.step, item.replica, item.commit) == intent]
+        if intents and record.step != "started":
+            kept.remove(intents[-1])
+        if record.step != "refused":
+            kept.append(record)
+    return in_force
+
+
+def list_replicas_with_older_rules(db: sqlite3.Connection, since: int) -> list[str]:
+    """Return the devices whose last test of a tree, after `since`, was by an older version."""
+    query = "SELECT replica FROM queue_rules WHERE rules < ? AND at > ? ORDER BY replica"
+    return [replica for (replica,) in db.execute(query, (QUEUE_RULES, since))]
 
 
 class OpenTreeClaim(Struct, frozen=True):

@@ -3,7 +3,8 @@
 A field that was never edited has the value from the task's add entry. The add is a write to all
 fields and has no row of its own. A removal hides a task only as its author saw it: if any head is
 an edit that no removal names, the task is visible again and is marked accordingly. Editing a
-removed task therefore restores it. The edits of invited workers apply only within limits.
+removed task therefore restores it. The edits of invited workers apply only within limits, and no
+worker's bookkeeping competes with anyone else's edit or removal.
 """
 
 from __future__ import annotations
@@ -25,9 +26,12 @@ from waggle.state.task_entries import (
     TaskRemove,
     encode_field_value,
 )
-from waggle.utils.ids import get_writer_replica
+from waggle.utils.ids import get_writer_name, get_writer_replica
 from waggle.view.pools import is_enrolled
 from waggle.view.view import Tables, encode_json_array
+
+WORKER_NAME_PREFIX = "worker-"
+"""The prefix of every worker's name."""
 
 
 class FieldWrite(Struct, frozen=True, order=True):
@@ -139,6 +143,10 @@ def read_edited_fields(
                 heads = tuple(sorted((*heads, add), reverse=True))
             if field in {"state", "depends"}:
                 heads = _drop_overreaching_writes(db, add, field, heads)
+            if field == "state":
+                edits = tuple(head for head in heads if not is_bookkeeping(field, head))
+                if any(head != add for head in edits):
+                    heads = edits
             fields[field] = Register(heads)
     return fields
 
@@ -174,6 +182,12 @@ def _is_restricted(db: sqlite3.Connection, task: str, write: FieldWrite) -> bool
     query = "SELECT 1 FROM task_issue WHERE task=?"
     is_invited = is_enrolled(db, get_writer_replica(write.by))
     return is_invited and db.execute(query, (task,)).fetchone() is None
+
+
+def is_bookkeeping(field: Field, write: FieldWrite) -> bool:
+    """Return whether `write` is only a worker's note that a task is done, or open again."""
+    is_by_worker = get_writer_name(write.by).startswith(WORKER_NAME_PREFIX)
+    return field == "state" and is_by_worker and _is_progress_report(write)
 
 
 def _is_progress_report(write: FieldWrite) -> bool:
@@ -212,17 +226,21 @@ def find_edits_surviving_removal(
     }
     if task not in removed_ids:
         return None
+
+    def is_by_worker(field: Field, write: FieldWrite) -> bool:
+        return is_bookkeeping(field, write) or _is_restricted(db, task, write)
+
     surviving = {
-        head
-        for register in fields.values()
+        head: field
+        for field, register in fields.items()
         for head in register.heads
         if head.id not in removed_ids
     }
-    if surviving and all(_is_restricted(db, task, head) for head in surviving):
+    if surviving and all(is_by_worker(field, head) for head, field in surviving.items()):
         # A worker cannot restore a task, but it may have superseded the edit that did.
         history = list_field_history(db, task, "state")
         since_removal = takewhile(lambda write: write.id not in removed_ids, history)
-        if all(_is_restricted(db, task, write) for write in since_removal):
+        if all(is_by_worker("state", write) for write in since_removal):
             return []
     by_id = {head.id: head for head in sorted(surviving)}
     return sorted(by_id.values(), reverse=True)

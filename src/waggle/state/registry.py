@@ -18,7 +18,7 @@ FOLDS: tuple[Fold, ...] = (
         "ranking.projection:RANKING_FOLD",
     ),
     LazyFold("agent_questions", 1, "2ddfdcc6", "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
-    LazyFold("branch", 4, "08d035c9", "result tree", "state.branch:BRANCH_FOLD"),
+    LazyFold("branch", 5, "60e77748", "result tree", "state.branch:BRANCH_FOLD"),
     LazyFold("claims", 1, "a96ad852", "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 2, "abedd75a", "effect", "state.effects:EFFECT_FOLD"),
     LazyFold("facts", 2, "48b55f29", "fact", "state.facts:FACT_FOLD"),
@@ -32,5 +32,6 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("runs", 6, "258c311c", "run", "state.runs:RUN_FOLD"),
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
-    LazyFold("tasks", 10, "5e10f473", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),
+    LazyFold("tasks", 11, "6586829a", "forge task", "state.tasks:TASK_FOLD"),
 )

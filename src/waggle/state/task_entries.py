@@ -16,7 +16,7 @@ from typing import Annotated, ClassVar, Literal, get_args
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from waggle.log.entry import Body, Count, Entry, Id, Oid, TextHash
+from waggle.log.entry import Body, BranchName, Count, Entry, Id, Oid, TextHash
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.parsing import decode_json
@@ -60,7 +60,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "task.add"
     TEXTS: ClassVar[tuple[str, ...]] = ("title", "prompt", "tests", "setup", "labels")
-    REFS: ClassVar[tuple[str, ...]] = ("depends",)
+    REFS: ClassVar[tuple[str, ...]] = ("depends", "parent")
     title: Line
     prompt: Text = ""
     """The full text that agents receive. Empty if the title is enough."""
@@ -98,6 +98,12 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a candidate is accepted only after the operator has approved it."""
     assignee: Name = msgspec.field(default="", name="worker")
     """The agent that must work on it, or empty for any. Stored as `worker`, to sort after `at`."""
+    onto: BranchName = ""
+    """The branch that it was added for. state/targets.py says which one applies now."""
+    pins_base: bool = False
+    """Whether its author named `base`, so that the queue may not start from something else."""
+    parent: Id | None = None
+    """The task that its author was working on, if that was an agent that waggle had started."""
 
 
 task_add_decoder = msgspec.json.Decoder(TaskAdd)

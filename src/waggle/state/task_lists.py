@@ -9,7 +9,7 @@ from typing import Literal
 from waggle.state import claims
 from waggle.state.forge_entries import ForgeTask
 from waggle.state.task_entries import State
-from waggle.state.tasks import BLOCKED, COLUMNS, READY, STUCK, Task, row_to_task
+from waggle.state.tasks import BLOCKED, COLUMNS, HAS_TARGET, READY, STUCK, Task, row_to_task
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
 from waggle.utils.sqlite import query_int
@@ -184,6 +184,13 @@ def read_task_states(db: sqlite3.Connection, ids: Iterable[str]) -> dict[str, St
     """Return the state of each known task in `ids`, ordered by id."""
     query = "SELECT task.id, state FROM json_each(?) j CROSS JOIN task ON task.id = j.value"
     return dict(db.execute(f"{query} ORDER BY 1", (encode_json_array(ids),)))
+
+
+def list_added_targets(db: sqlite3.Connection) -> list[tuple[str, int, str]]:
+    """Return the id, timestamp and branch of each task that was added for a branch."""
+    columns = "id, at, json_extract(body, '$.onto')"
+    query = f"SELECT {columns} FROM task INDEXED BY task_onto WHERE {HAS_TARGET}"
+    return db.execute(query).fetchall()
 
 
 def list_open_tasks_matching_prefix(

@@ -89,6 +89,8 @@ READY = "visible = 1 AND state = 'open' AND blockers = 0"
 """The condition for a ready task. Its partial index is used only for exactly this text."""
 BLOCKED = "visible = 1 AND state = 'open' AND blockers > 0"
 STUCK = "visible = 1 AND state = 'open' AND gone > 0"
+HAS_TARGET = """instr(body, '"onto":')"""
+"""The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
 
 SCHEMA = f"""
 CREATE TABLE task(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, by TEXT NOT NULL,
@@ -102,6 +104,7 @@ CREATE INDEX task_ready ON task(priority, at) WHERE {READY};
 CREATE INDEX task_blocked ON task(priority, at) WHERE {BLOCKED};
 CREATE INDEX task_stuck ON task(priority, at) WHERE {STUCK};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
+CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
 CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT ROWID;
 CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
@@ -134,7 +137,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 10
+    version = 11
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS

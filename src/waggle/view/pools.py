@@ -199,6 +199,8 @@ _FORBIDDEN_KINDS = {
     "task.add": "add tasks",
     "task.bound": "change how a task is tested",
     "task.remove": "remove tasks",
+    "target.move": "move tasks to another branch",
+    "result.reoffered": "offer a landed change again",
     "run.answer": "answer an agent's question",
     "remark.make": "write review comments",
     "steer.message": "send messages to agents",

@@ -32,7 +32,7 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
 from waggle.web.running_page import describe_running_tasks
 from waggle.web.site import PageRequest, PageView
-from waggle.workqueue.integration.target import load_settings
+from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree.diff import format_change_size
 
@@ -180,8 +180,7 @@ def _iter_task_states(
     context: Context, request: PageRequest
 ) -> Iterator[tuple[str, str, str, str]]:
     """Yield the state, id, title and status note of each task, preferring the workers' view."""
-    cached = status_cache.load_status(context.space.store_dir)
-    cached_tasks = cached.tasks if cached else {}
+    cached_tasks = status_cache.load_tasks(context.space.store_dir)
     rows = task_list(context, all_=True, limit=5 * CARDS_MAX).tasks
     titles = {row.id: row.title for row in rows}
     awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}

@@ -67,6 +67,12 @@ def find_commit_hooks(
     )
 
 
+def has_push_hook(repository: Repository, environ: Mapping[str, str]) -> bool:
+    """Return whether git would run a `pre-push` hook in the user's checkout."""
+    directory = find_commit_hooks(repository, None, environ).directory
+    return _is_hook(os.path.join(directory, "pre-push"))
+
+
 def _is_hook(path: str) -> bool:
     if not (os.path.isfile(path) and os.access(path, os.X_OK)):
         return False

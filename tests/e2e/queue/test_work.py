@@ -354,7 +354,7 @@ def test_agent_is_stopped_when_its_task_is_dropped(queue_project: QueueProject) 
 
 
 def test_clones_continue_after_a_revert(queue_project: QueueProject) -> None:
-    """The other clone saw it land, and must not mistake that for a squash merge."""
+    """The other clone saw it land, and its record of that must not outlast the revert."""
     other = queue_project.clone()
     queue_project.trust_each_other(other)
     for name in ("a", "b"):
@@ -367,7 +367,6 @@ def test_clones_continue_after_a_revert(queue_project: QueueProject) -> None:
     queue_project.json("sync", cwd=other)
     assert queue_project.json("reject", first, "--reason", "no")["landed"] == [first]
     assert queue_project.json("land")["taken_back"] == [first]
-    assert not queue_project.entries("result.landed")
     for here in (other, queue_project.repo_root):
         queue_project.json("sync", cwd=here)
         outcome = queue_project.json("next", cwd=here)

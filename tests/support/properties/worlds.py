@@ -8,6 +8,7 @@ supersede another author's candidate.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
@@ -29,7 +30,17 @@ from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
+from waggle.state.branch import (
+    LandingEntry,
+    LandingRefused,
+    LandingStarted,
+    ResultBreaks,
+    ResultChosen,
+    ResultLanded,
+    ResultReoffered,
+    TreeCheck,
+    TreeClaim,
+)
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
 from waggle.state.facts import FactAssert, FactRetract
@@ -51,6 +62,7 @@ from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.state.targets import TargetAssign, TargetMove, TargetSeen
 from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.utils.ids import REPLICA_CHARS, derive_replica_id
 from waggle.view.trust import DECISION_KINDS, Admit, AdoptOperator, Distrust, Trust, TrustDecision
@@ -514,9 +526,22 @@ def _chosen(world: EntryGenerator) -> ResultChosen:
     return ResultChosen(candidate=world.candidate())
 
 
-def _landed(world: EntryGenerator) -> ResultLanded:
+def _landing_step(kind: type[LandingEntry], world: EntryGenerator) -> LandingEntry:
     found = (world.candidate(), world.candidate())
-    return ResultLanded(candidates=found, commit=world.random.choice(TREES))
+    return kind(candidates=found, commit=world.random.choice(TREES), onto=_branch_name(world))
+
+
+def _branch_name(world: EntryGenerator) -> str:
+    return world.random.choice(("", "main", "release/1"))
+
+
+def _task_target(kind: type[TargetAssign], world: EntryGenerator) -> TargetAssign:
+    return kind(task=world.task(), onto=_branch_name(world))
+
+
+def _target_seen(world: EntryGenerator) -> TargetSeen:
+    commit = world.random.choice((None, *TREES))
+    return TargetSeen(onto=_branch_name(world), default_at=commit, renamed_from=_branch_name(world))
 
 
 def _join(world: EntryGenerator) -> Join:
@@ -607,7 +632,13 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TreeCheck: _tree_check,
     ResultBreaks: _breaks,
     ResultChosen: _chosen,
-    ResultLanded: _landed,
+    LandingStarted: partial(_landing_step, LandingStarted),
+    LandingRefused: partial(_landing_step, LandingRefused),
+    ResultLanded: partial(_landing_step, ResultLanded),
+    ResultReoffered: partial(_landing_step, ResultReoffered),
+    TargetAssign: partial(_task_target, TargetAssign),
+    TargetMove: partial(_task_target, TargetMove),
+    TargetSeen: _target_seen,
     Join: _join,
     Leave: _leave,
     FactAssert: fact_entries.generate_assertion,

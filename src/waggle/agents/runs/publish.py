@@ -11,6 +11,7 @@ from msgspec.structs import asdict, replace
 
 from waggle.agents.runs.task_text import hash_task_prompt
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.ranking.candidates import Candidate
@@ -35,7 +36,6 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
     on: tuple[str, ...]
     passed: bool
     rivals: bool = False
-    person: str | None = None
     review: str | None = None
     verdict: Verdict | None = None
     held_for: tuple[str, ...] = ()
@@ -119,6 +119,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
         message=claims.message,
         raced=raced,
         blind=origin == "blind",
+        person=_read_git_identity(repository),
         text_hash=text_hash,
     )
     if worker_report is not None:
@@ -131,6 +132,16 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     written = space.append(draft, by)
     space.commit_journal()
     return written
+
+
+def _read_git_identity(repository: Repository) -> str | None:
+    """Return the user's git identity as `Name <address>`, which a candidate lands under."""
+    git = commits.open_common_git(repository)
+    name, email = (
+        git.run_text("config", key, ok_statuses=(0, 1)).replace("<", "").replace(">", "").strip()
+        for key in ("user.name", "user.email")
+    )
+    return f"{name or email} <{email}>"[:1024] if name or email else None
 
 
 def _require_publishable_change(space: LocalSpace, base: str, commit: str, tree: str) -> None:

@@ -40,6 +40,7 @@ from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.host_probe import delete_leftover_probe_refs, probe_ledger_support
 from waggle.commands.device.sync import TIMEOUT_S, format_withheld_candidates
 from waggle.commands.operation import operation, opt
+from waggle.commands.queue_notices import UPGRADE_STEP, describe_older_devices, list_older_devices
 from waggle.commands.sandbox_options import (
     SECONDS_MAX,
     EnvOpt,
@@ -221,6 +222,8 @@ def doctor(  # noqa: PLR0913 - one for each option
     ):
         findings += delete_leftover_probe_refs(context)
         findings += _diagnose_remote_sync(context, remote)
+        if older := list_older_devices(context.space):
+            findings.append(make_warning("versions", describe_older_devices(older), UPGRADE_STEP))
     if minutes:
         for item in context.space.resolve_remotes(remote, context.cwd):
             findings += probe_ledger_support(context, item, minutes * 60) if item.can_push else ()

@@ -8,7 +8,7 @@ from waggle.commands.context import Context
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced, RoundOptions
 from waggle.errors import WaggleError
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 

@@ -17,8 +17,11 @@ from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
-from waggle.workqueue.integration.target import WorkSettings
-from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing.landing import (
+    announce_skipped_push_hook,
+    rewrite_with_hooks_and_signing,
+)
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.workers import untrusted_tasks
 
@@ -120,6 +123,8 @@ def _apply_hooks_and_signing(
         context.space.get_run_path(options.name),
         partial(context.emit, "set_up"),
     )
+    warn = partial(context.emit, "warning")
+    announce_skipped_push_hook(context.repository, context.environ, warn)
     return context.run_async(
         rewrite_with_hooks_and_signing(
             environments.base_env,

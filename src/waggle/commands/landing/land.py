@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Annotated
 
@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import sync_and_get_next_delay
+from waggle.commands.landing.background_sync import send_own_log, sync_and_get_next_delay
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.landing.suites import build_tests_and_run_baseline, open_hook_environments
 from waggle.commands.landing.untrusted import (
@@ -18,10 +18,18 @@ from waggle.commands.landing.untrusted import (
     format_untrusted_candidates,
 )
 from waggle.commands.operation import arg, operation, opt
+from waggle.commands.queue_notices import (
+    QueueNotice,
+    build_notices,
+    format_notices,
+    format_other_targets,
+)
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
+from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
+from waggle.ranking.candidates import get_task_id
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
@@ -31,34 +39,47 @@ from waggle.testrunner.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.model import BranchPrefix
-from waggle.workqueue.integration.target import (
-    Target,
-    WorkSettings,
-    build_update_command,
-    describe_rename,
+from waggle.workqueue.integration.target import Target, build_update_command, describe_rename
+from waggle.workqueue.integration.task_targets import (
+    count_tasks_of_other_targets,
+    find_task_target,
+    format_onto_option,
+    load_targets,
+    map_tasks_to_landings,
 )
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
-from waggle.workqueue.landing.landing import land_commits, rewrite_with_hooks_and_signing
+from waggle.workqueue.landing.landing import (
+    announce_skipped_push_hook,
+    land_commits,
+    rewrite_with_hooks_and_signing,
+)
 from waggle.workqueue.landing.pull_request_branch import (
     require_overwritable_branch,
     require_valid_branch_name,
     update_and_push_branch,
 )
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
-from waggle.workqueue.scheduling import leaderboard, status_cache
+from waggle.workqueue.landing.target_mover import TargetMover
+from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.worktree import commits
 
+OntoOpt = Annotated[
+    str | None, opt("the target branch, like the argument", "BRANCH", flag="--onto")
+]
+
 
 def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
     """Rebuild `waggle/next` from the local log and return the snapshot."""
-    settings = load_or_create_work_settings(context)
+    settings = load_or_create_work_settings(context, onto)
+    if onto and {*load_targets(context.space).by_task.values()} == {settings.onto}:
+        saved_settings.claim_primary_target(context.space, settings.onto, context.environ)
     snapshot = saved_settings.take_snapshot_with_required_tests(
         context.space,
         context.repository,
         settings,
-        onto,
         context.environ,
         context.make_command_portable,
     )
@@ -74,13 +95,16 @@ def next_(
         str | None,
         arg("[BRANCH]", "the target branch; default: the one `work` used, or the remote's"),
     ] = None,
+    *,
+    branch: OntoOpt = None,
 ) -> BranchShape:
     """Show what would land, what conflicts and what waits.
 
     The integration branch `waggle/next` is the target branch plus one commit for each accepted
-    candidate.
+    candidate. Each further target has its own, `waggle/onto/BRANCH/next`.
     """
-    return build_branch_model(context.space, refresh_queue_snapshot(context, onto or ""))
+    snapshot = refresh_queue_snapshot(context, _choose_branch_argument(onto, branch))
+    return build_branch_model(context.space, snapshot)
 
 
 # --- landing -------------------------------------------------------------------------------------
@@ -118,6 +142,10 @@ class Landed(Model, frozen=True, kw_only=True):
     """The remote that has the branch, if there is one."""
     update_command: str = ""
     """The command that brings the local branch up to date after a push to the target."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -145,6 +173,8 @@ def _format_landed(result: Landed) -> Iterator[str]:
         if result.update_command:
             yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
     yield from format_untrusted_candidates(result.untrusted)
+    yield from format_notices(result.notices)
+    yield from format_other_targets(result.other_targets)
     if result.awaiting_review:
         waiting = format_count(result.awaiting_review, "candidate")
         yield f"Still waiting for review: {waiting}. See `waggle status`."
@@ -172,6 +202,7 @@ def land(
         str | None, opt("push to a branch of this name, for a pull request", "NAME")
     ] = None,
     no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
+    onto: OntoOpt = None,
 ) -> Landed:
     """Update your branch to the tested waggle/next.
 
@@ -186,39 +217,54 @@ def land(
         context, {}
     )  # a candidate that was rejected on another device must not land
     if as_ is not None:
-        return _push_branch(context, as_, what, run_hooks=not no_verify)
+        return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
+    onto = _choose_branch_argument(what, onto)
     whole = (
-        refresh_queue_snapshot(context, what or "")
+        refresh_queue_snapshot(context, onto)
         if has_forge_tasks(context.space.refresh_view())
         else None
     )
-    snapshot = _take_tested_snapshot(context, what or "", skips_forge_tasks=True)
-    left_out = _count_forge_candidates(whole) if whole else 0
-    untrusted = count_untrusted_candidates(context.space)
-    if not snapshot.branch.commits:
-        return replace(
-            _build_empty_report(snapshot), in_pull_requests=left_out, untrusted=untrusted
-        )
-    commit = _land_commits_on_target(
-        context,
-        snapshot.target,
-        snapshot.tip,
-        load_or_create_work_settings(context),
-        run_hooks=not no_verify,
-    )
-    if left_out:
-        refresh_queue_snapshot(context, what or "")
-    else:
-        status_cache.mark_branch_landed(context.repository.store_dir, commit)
-    for candidate in snapshot.branch.candidates:
-        apply_shared_edits(context, candidate)
+    snapshot = _take_tested_snapshot(context, onto, skips_forge_tasks=True)
+    report = _build_empty_report(snapshot)
+    notices = snapshot.list_notices()
+    if snapshot.branch.commits:
+        report = _land_snapshot(context, snapshot, run_hooks=not no_verify)
+        for candidate in report.results:
+            notices.pop(snapshot.queue.candidates[candidate].task, None)
     return replace(
-        _build_branch_report(context, snapshot),
-        commit=commit,
-        update_command=build_update_command(context.repository, snapshot.target, commit),
-        in_pull_requests=left_out,
-        untrusted=untrusted,
+        report,
+        in_pull_requests=_count_forge_candidates(whole) if whole else 0,
+        untrusted=count_untrusted_candidates(context.space),
+        notices=build_notices(context.space, notices),
+        other_targets=count_tasks_of_other_targets(context.space, snapshot.target.name),
     )
+
+
+def _choose_branch_argument(argument: str | None, option: str | None) -> str:
+    """Return the branch that the `argument` or the `option` names. Raise `usage` if they differ."""
+    if argument and option and argument != option:
+        raise WaggleError(
+            "usage",
+            f"two target branches were given, {argument!r} and {option!r}; nothing was changed",
+            "Run the command once for each of them.",
+        )
+    return argument or option or ""
+
+
+def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> Landed:
+    """Move the target of `snapshot` to its tested tip."""
+    target, candidates = snapshot.target, snapshot.branch.candidates
+    settings = load_or_create_work_settings(context, target.selector)
+    report = _build_branch_report(context, snapshot)
+    commit = _land_commits_on_target(
+        context, target, snapshot.tip, candidates, settings, run_hooks=run_hooks
+    )
+    for candidate in candidates:
+        apply_shared_edits(context, candidate)
+    changed = (*candidates, *snapshot.branch.reverted)
+    refresh_snapshot(context, *(snapshot.queue.candidates[item].task for item in changed))
+    update_command = build_update_command(context.repository, target, commit)
+    return replace(report, commit=commit, update_command=update_command)
 
 
 def _count_forge_candidates(snapshot: Snapshot) -> int:
@@ -228,7 +274,7 @@ def _count_forge_candidates(snapshot: Snapshot) -> int:
 
 def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
     """Describe landing the whole branch in `snapshot` with its own commit ids."""
-    commands = load_or_create_work_settings(context).branch_tests
+    commands = load_or_create_work_settings(context, snapshot.target.selector).branch_tests
     return replace(
         _build_empty_report(snapshot),
         commit=snapshot.tip,
@@ -263,7 +309,7 @@ def _take_tested_snapshot(
 
     return landing_plan.take_tested_snapshot(
         refresh=refresh,
-        load_settings=partial(load_or_create_work_settings, context),
+        load_settings=partial(load_or_create_work_settings, context, onto),
         run_tests=partial(_run_and_record_tests, context),
         sync=lambda: sync_and_get_next_delay(context, {}),
     )
@@ -285,13 +331,26 @@ def _run_and_record_tests(
 
 
 def _land_commits_on_target(
-    context: Context, onto: Target, tip: str, work_settings: WorkSettings, *, run_hooks: bool = True
+    context: Context,
+    onto: Target,
+    tip: str,
+    candidates: Sequence[str],
+    work_settings: WorkSettings,
+    *,
+    run_hooks: bool = True,
 ) -> str:
     environments, directory = open_hook_environments(context, work_settings, onto.commit)
+    mover = TargetMover(
+        target=onto,
+        candidates=candidates,
+        open_space=context.open_space,
+        send_log=partial(send_own_log, context, {}),
+        warn=partial(context.emit, "warning"),
+    )
     return context.run_async(
         land_commits(
             environments.base_env,
-            onto,
+            mover,
             tip,
             context.environ,
             directory,
@@ -325,6 +384,7 @@ def land_race_candidate(
             "nothing landed: HEAD is not on a branch",
             "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
+    name = ref.removeprefix("refs/heads/")
     before = commits.resolve_head_commit(repository)
     if before == task.body.base:
         work_settings = replace(work_settings, tests=work_settings.slow_tests)
@@ -351,9 +411,14 @@ def land_race_candidate(
         settings=work_settings,
         run_tests=run_tests,
     )
-    name = ref.removeprefix("refs/heads/")
+    if tip != before:
+        _require_first_landing(context, task.id, candidate_id, name)
     commit = _land_commits_on_target(
-        context, Target(name=name, remote=None, ref=ref, commit=before), tip, work_settings
+        context,
+        Target(name=name, remote=None, ref=ref, commit=before),
+        tip,
+        [candidate_id],
+        work_settings,
     )
     apply_shared_edits(context, candidate_id)
     return Landed(
@@ -361,27 +426,51 @@ def land_race_candidate(
     )
 
 
+def _require_first_landing(context: Context, task: str, candidate: str, branch: str) -> None:
+    """Raise `failed` if `task` is meant for another target than `branch`, or has landed before."""
+    onto = find_task_target(context.space, task)
+    if onto and onto != branch:
+        reason = f"the task is for {onto}, but {branch} is checked out"
+    elif landed_on := map_tasks_to_landings(context.space).get(task):
+        reason = f"the log already records a landing of this task on {min(landed_on)}"
+    else:
+        return
+    next_step = f"`waggle apply {shorten_id(candidate)}` copies it into your working tree."
+    raise WaggleError("failed", reason, next_step)
+
+
 # --- landing on a separate branch ----------------------------------------------------------------
 
 
-def _push_branch(context: Context, name: str, candidate: str | None, *, run_hooks: bool) -> Landed:
+def _push_branch(
+    context: Context, name: str, candidate: str | None, onto: str, *, run_hooks: bool
+) -> Landed:
     """Push `candidate` and its dependencies, or else all candidates, to the branch `name`."""
     repository = context.repository
     if candidate is None:
-        snapshot = _take_tested_snapshot(context, "")
+        snapshot = _take_tested_snapshot(context, onto)
         planned = _build_branch_report(context, snapshot)
     else:
-        snapshot = refresh_queue_snapshot(context)
-        planned = _test_and_plan_single_landing(
-            context, snapshot, context.resolve_candidate(candidate)
-        )
+        candidate = context.resolve_candidate(candidate)
+        task = get_task_id(context.space.refresh_view(), candidate)
+        snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+        queued = snapshot.queue.tasks[task]
+        if queued.is_for_other_target:
+            raise WaggleError(
+                "invalid",
+                f"nothing was pushed: {shorten_id(candidate)} is for {queued.onto}",
+                f"Run the command with{format_onto_option(queued.onto)}.",
+            )
+        planned = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:
         return replace(_build_empty_report(snapshot), pushed=False)
     branch = require_overwritable_branch(
         repository, snapshot.target, name, planned.commit, context.environ
     )
     environments, directory = open_hook_environments(
-        context, load_or_create_work_settings(context), snapshot.target.commit
+        context,
+        load_or_create_work_settings(context, snapshot.target.selector),
+        snapshot.target.commit,
     )
     commit = context.run_async(
         rewrite_with_hooks_and_signing(
@@ -399,6 +488,8 @@ def _push_branch(context: Context, name: str, candidate: str | None, *, run_hook
     text = build_pull_request_text(
         context.space, snapshot.queue, planned.results, planned.taken_back, summary
     )
+    if run_hooks and branch.remote:
+        announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
     update_and_push_branch(repository, branch, commit, context.environ)
     return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
 
@@ -412,7 +503,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         context.repository,
         snapshot,
         candidate,
-        load_or_create_work_settings(context),
+        load_or_create_work_settings(context, snapshot.target.selector),
         partial(_run_and_record_tests, context),
     )
     return replace(

@@ -14,6 +14,12 @@ from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
 )
+from waggle.commands.queue_notices import (
+    QueueNotice,
+    build_notices,
+    format_notices,
+    format_other_targets,
+)
 from waggle.log.entry import format_writer
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
@@ -27,6 +33,11 @@ from waggle.utils.text import (
     format_truncated_list,
     sanitize_line,
     shorten_id,
+)
+from waggle.workqueue.integration.refs import get_queue_branches
+from waggle.workqueue.integration.task_targets import (
+    count_tasks_of_other_targets,
+    format_onto_option,
 )
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -130,6 +141,12 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """How many of the tasks in `counts` belong to races and not to the queue."""
     open_races: tuple[str, ...] = ()
     """The tasks in `tasks` that are `running` only because a race has claimed them."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
+    selector: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
 
 
 def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
@@ -170,6 +187,9 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         untrusted=count_untrusted_candidates(space),
         race_counts=dict(Counter[str](states[task] for task in races)),
         open_races=tuple(task for task in races if states[task] == "running"),
+        notices=build_notices(space, snapshot.list_notices()),
+        other_targets=count_tasks_of_other_targets(space, snapshot.target.name),
+        selector=snapshot.target.selector,
     )
 
 
@@ -249,13 +269,16 @@ def format_branch_status(branch: BranchShape) -> Iterator[str]:
     is_disputed = any(task.finding.needs_person for task in branch.in_review)
     yield from review + landing if is_disputed else landing + review
     yield from _format_unfinished_tasks(branch)
+    yield from format_notices(branch.notices)
+    yield from format_other_targets(branch.other_targets)
 
 
 def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if branch.results or branch.taken_back:
         verdicts = f" ({verdict_text.format_counts(branch.verdicts)})" if branch.verdicts else ""
         candidates = format_count(len(branch.results), "candidate")
-        yield f"{candidates} on waggle/next{verdicts}, {_format_test_state(branch)}"
+        name, _ = get_queue_branches(branch.selector)
+        yield f"{candidates} on {name}{verdicts}, {_format_test_state(branch)}"
     elif not branch.stuck:
         yield f"nothing to land: {branch.onto} is up to date"
     if branch.already_failing:
@@ -272,11 +295,15 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
         yield from _format_finding(task)
         yield from _format_accepted_verdict(task.verdict)
     if len(shown) < len(branch.results):
-        yield f"  and {len(branch.results) - len(shown)} more: see `waggle next --json`"
+        yield f"  and {len(branch.results) - len(shown)} more: see {_format_json_command(branch)}"
     if branch.taken_back:
         yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
     if branch.stuck:
         yield f"nothing can land: {branch.stuck}"
+
+
+def _format_json_command(branch: BranchShape) -> str:
+    return f"`waggle next --json{format_onto_option(branch.selector)}`"
 
 
 def _format_test_state(branch: BranchShape) -> str:
@@ -313,7 +340,8 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         return
     if branch.in_review:
         held = f", {len(branch.held)} held" if branch.held else ""
-        yield f"on waggle/review: {len(branch.in_review)} in review{held}"
+        _, name = get_queue_branches(branch.selector)
+        yield f"on {name}: {len(branch.in_review)} in review{held}"
     else:
         yield f"{len(branch.held)} finished and held"
     for task in _sort_by_risk(branch.in_review):
@@ -348,10 +376,11 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     counts["waiting"] = counts.get("waiting", 0) - len(branch.held)
     named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count}
     yield f"all queued tasks: {verdict_text.format_counts(named)}" if named else "no tasks queued"
+    listed_elsewhere = {*branch.open_races, *(notice.task for notice in branch.notices)}
     unfinished = [
         (task, conflicting)
         for task, conflicting in list_unfinished_tasks(branch)
-        if task.task not in branch.open_races
+        if task.task not in listed_elsewhere
     ]
     shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
     for task, conflicting in unfinished[:shown]:
@@ -369,7 +398,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
                 f"{sanitize_line(conflicting.why, len(conflicting.why))}"
             )
     if len(unfinished) > shown:
-        yield f"and {len(unfinished) - shown} more: see `waggle next --json`"
+        yield f"and {len(unfinished) - shown} more: see {_format_json_command(branch)}"
     if failed := [task.task for task, _ in unfinished if task.state == "failed"]:
         yield verdict_text.format_failure_hint(failed[0])
     if branch.open_races:

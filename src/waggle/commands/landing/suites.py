@@ -16,7 +16,7 @@ from waggle.testrunner.environments import EnvironmentCache
 from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.work_settings import WorkSettings
 
 
 def build_tests(

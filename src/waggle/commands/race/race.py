@@ -20,7 +20,6 @@ from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.clients import CLIENTS
-from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import operation
@@ -34,7 +33,7 @@ from waggle.commands.race.request import (
     require_runnable_agent,
     save_request,
 )
-from waggle.commands.results import choose, last_shown, lookup
+from waggle.commands.results import choose, last_shown
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.task_tests import build_task_suite
 from waggle.commands.tasks.output import build_claim_release
@@ -42,7 +41,6 @@ from waggle.commands.test_config import collect_test_options, warn_about_unused_
 from waggle.commands.test_detection import announce_unrun_checks
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking.outcome import Outcome
-from waggle.ranking.verdicts import format_verdict
 from waggle.space import Draft
 from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
@@ -54,7 +52,7 @@ from waggle.testrunner.runner import TestEnvironment
 from waggle.testrunner.settings import TestSettings
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.text import shorten_id
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.settings.test_config import TestOptions
 from waggle.worktree import run_dirs
@@ -249,19 +247,11 @@ def _land_winner(
         reason = finding.line
     elif result.winner is None or not result.passed:
         reason = "no candidate passed all tests"
-    elif (
-        verdict := lookup.load_candidate(context, result.winner.id).verdict
-    ) and not verdict.is_accepted:
-        reason = f"{format_verdict(verdict)}; {_format_review_hint(result.winner.id)}"
     elif list_uncompared_pairs(context.space, task.id):
         resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
         reason = f"the candidates were not compared; `{resume}` tries again"
     elif result.equals and finding.kind not in {"better", "disagree"}:
         reason = f"{result.equals} different candidates pass all tests"
-    elif changed := allow_list.describe_settings_change(
-        context, task.body.base or "", result.winner.commit or ""
-    ):
-        reason = f"it changes {changed}; {_format_review_hint(result.winner.id)}"
     else:
         work_settings = msgspec.structs.replace(
             collect_test_options(context, options, WorkSettings),
@@ -278,10 +268,6 @@ def _land_winner(
         except WaggleError as error:
             reason = f"{error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)
-
-
-def _format_review_hint(candidate: str) -> str:
-    return f"review it, then run `waggle apply {shorten_id(candidate)}`"
 
 
 def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:

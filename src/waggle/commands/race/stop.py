@@ -131,7 +131,7 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         raise _build_not_running_error(f"no race is running for task {name}, and no agent")
     _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
     _wait(context, lambda: not message.list_working_slots(context, task.id, agent))
-    refresh_snapshot(context)
+    refresh_snapshot(context, task.id)
     notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
     notes += [
         f"{message.format_names([item.agent])} {_OUTCOMES[item.phase]}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache, partial
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
@@ -25,6 +26,7 @@ from waggle.log import statements
 from waggle.ranking import candidates, rulings
 from waggle.ranking.rulings import Rejection
 from waggle.ranking.verdicts import Verdict
+from waggle.state.branch import ResultReoffered
 from waggle.state.fields import get_task_state_candidate
 from waggle.state.task_entries import TaskEdit
 from waggle.state.tasks import read_task_fields
@@ -36,6 +38,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.integration.task_targets import find_task_target, format_onto_option
 from waggle.workqueue.scheduling import leaderboard, status_cache
 
 if TYPE_CHECKING:
@@ -105,6 +108,8 @@ class Approvals(Ruled, frozen=True, kw_only=True):
     """The number of candidates that still need approval."""
     to_land: int = 0
     """The number of candidates that `waggle land` would land now."""
+    onto: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
 
 
 def _format_approvals(result: Approvals) -> Iterator[str]:
@@ -118,16 +123,17 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
                 f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
             )
         elif decision.state not in {None, "done"}:
-            heading = f"  not on waggle/next; its task is {decision.state}"
+            heading = f"  not ready to land; its task is {decision.state}"
             yield from format_heading_with_reason(heading, decision.why)
     if all(decision.state is None for decision in result.approved):
         return
+    onto = format_onto_option(result.onto)
     if result.released:
         yield f"released {format_count(len(result.released), 'held dependent')}"
     if result.in_review:
-        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next`"
+        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next{onto}`"
     if result.to_land:
-        yield f"next: `waggle land` lands {format_count(result.to_land, 'candidate')}"
+        yield f"next: `waggle land{onto}` lands {format_count(result.to_land, 'candidate')}"
 
 
 @operation(
@@ -149,7 +155,8 @@ def approve(
     """Approve candidates that are waiting for review.
 
     Only the operator can approve. Either all of the candidates are approved or none, and tasks that
-    were held for them are released. No agents or tests are run. Approving also undoes a rejection.
+    were held for them are released. No agents or tests are run. Approving also undoes a rejection,
+    and offers a landed candidate again if its branch has lost it.
     """
     if not result:
         raise WaggleError(
@@ -158,15 +165,21 @@ def approve(
             "Run `waggle next` to see the candidates in review.",
         )
     key = context.load_operator_key()
-    chosen, before = _resolve_candidates_to_approve(context, result)
+    chosen, snapshots = _resolve_candidates_to_approve(context, result)
     bodies = [
         sign_ruling(context, key, task, candidate, reason) for task, candidate in chosen.items()
     ]
-    written, _ = context.append(*bodies)
+    offers = [
+        ResultReoffered(candidates=(chosen[task],), commit=old.target.commit, onto=old.target.name)
+        for task, old in snapshots.items()
+        if chosen[task] in old.queue.absent and not old.target.is_stale
+    ]
+    before = next(iter(snapshots.values()), None)
+    written, _ = context.append(*bodies, *offers)
     context.space.commit_journal()
     for task, candidate in chosen.items():
         last_shown.record_leader(context, task, candidate)
-    after = refresh_snapshot(context)
+    after = refresh_snapshot(context, *chosen)
     decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
     return Approvals(
         ruling=written.id,
@@ -179,22 +192,25 @@ def approve(
         released=_list_held_tasks_now_done(before, after, chosen) if before and after else [],
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
+        onto=after.target.selector if after else "",
     )
 
 
 def _resolve_candidates_to_approve(
     context: Context, names: Sequence[str]
-) -> tuple[dict[str, str], Snapshot | None]:
-    """Return the candidate to approve for each task, and a snapshot if the queue is involved."""
+) -> tuple[dict[str, str], dict[str, Snapshot]]:
+    """Return the candidate to approve for each task, and the snapshots of those in a queue."""
     chosen: dict[str, str] = {}
-    snapshot = None
+    snapshots = {}
+    rebuild = cache(partial(rebuild_queue_snapshot, context))
     for name in names:
         task, candidate = context.resolve_task_or_candidate(name)
         ballot = leaderboard.load_ballot(context.space, task.id)
-        if snapshot is None and any(
-            _is_from_queue_worker(context, entry.id) for entry in ballot.candidates
-        ):
-            snapshot = rebuild_queue_snapshot(context)
+        cached = status_cache.find_task(context.space.store_dir, task.id)
+        is_held = cached is not None and cached.state == "waiting"
+        if is_held or any(_is_from_queue_worker(context, entry.id) for entry in ballot.candidates):
+            snapshots[task.id] = rebuild(find_task_target(context.space, task.id))
+        snapshot = snapshots.get(task.id)
         candidate = candidate or _find_candidate_in_review(context, task.id, snapshot)
         leaderboard.require_current_text(context.space, task.id, candidate, "nothing was approved")
         if snapshot is not None:
@@ -206,7 +222,7 @@ def _resolve_candidates_to_approve(
                 f"of task {shorten_id(task.id)}, which can accept only one",
                 "Nothing was approved. Repeat the command with one of them.",
             )
-    return chosen, snapshot
+    return chosen, snapshots
 
 
 def _find_candidate_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
@@ -266,6 +282,8 @@ def _require_up_to_date_candidate(snapshot: Snapshot, candidate: str) -> None:
         return  # Approval is how the operator clears the blame for failing branch tests.
     scheduled = snapshot.tasks[queued.task]
     conflict = snapshot.review_branch.excluded.get(candidate)
+    if candidate in queue.absent:
+        return
     was_rebased = any(attempt.rebases == candidate for attempt in queue.attempts)
     if conflict is None and (not was_rebased or scheduled.candidate == candidate):
         return
@@ -319,6 +337,8 @@ class Rejected(Model, frozen=True, kw_only=True):
     """Rejected candidates that have already landed. The next landing reverts them."""
     durable: Durable = Durable()
     rejected: list[Decision] = msgspec.field(default_factory=list)
+    onto: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
 
 
 def _format_rejections(result: Rejected) -> Iterator[str]:
@@ -327,7 +347,8 @@ def _format_rejections(result: Rejected) -> Iterator[str]:
         yield f"  {_format_task_after_rejection(decision, result.instead)}"
     if result.landed:
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
-        yield f"`waggle land` will revert {names} on the target branch"
+        onto = format_onto_option(result.onto)
+        yield f"`waggle land{onto}` will revert {names} on the target branch"
     yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
 
 
@@ -390,7 +411,7 @@ def reject(
     }
     context.append(*bodies, *filter(None, reopened))
     space.commit_journal()
-    snapshot = refresh_snapshot(context)
+    snapshot = refresh_snapshot(context, *(body.task for body in bodies))
     new_leaders = {}
     for task in dict.fromkeys(body.task for body in bodies):
         winner = leaderboard.rank_candidates(space, task).winner
@@ -398,6 +419,7 @@ def reject(
     return Rejected(
         results=[body.candidate for body in bodies],
         instead=new_leaders,
+        onto=snapshot.target.selector if snapshot else "",
         landed=sorted(rejected & landed),
         durable=Durable(frame=True),
         rejected=[_build_decision_model(context, body.candidate, snapshot) for body in bodies],

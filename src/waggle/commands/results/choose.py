@@ -242,7 +242,7 @@ def record_ruling(
     written, body = context.append(sign_ruling(context, key, task, candidate, reason))
     context.space.commit_journal()
     landed = find_other_landed_candidate(context, task, body.candidate)
-    refresh_snapshot(context)
+    refresh_snapshot(context, task)
     return Ruled(
         ruling=written.id,
         task=body.task,

@@ -15,6 +15,9 @@ from msgspec.structs import replace
 from waggle.commands.context import Context
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
+from waggle.commands.queue_notices import (
+    load_cached_notices,
+)
 from waggle.commands.results.question import QUESTION_FILE
 from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.worker.summary import QueueSummary, WaitingTask, build_queue_summary
@@ -39,7 +42,7 @@ from waggle.workqueue.scheduling import leaderboard
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
-    "effect", "fact", "task", "secret", "input",
+    "effect", "fact", "task", "secret", "input", "on hold",
 ]  # fmt: skip
 PROBLEM_KINDS = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
 """The kinds that are problems. All other kinds wait for a decision."""
@@ -96,6 +99,10 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
             for task in race_questions
         ),
         *_list_queue_items(summary),
+        *(
+            Need(kind="on hold", of=item.task, title=item.title, why=item.why, task=item.task)
+            for item in load_cached_notices(context.space)[:MAX_ITEMS_PER_KIND]
+        ),
         *_list_race_items(context, listed_tasks),
         *_list_effect_requests(context),
         *_list_fact_conflicts(context),

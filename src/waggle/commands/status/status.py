@@ -22,6 +22,15 @@ from waggle.commands.landing.untrusted import (
 )
 from waggle.commands.members.output import list_agents
 from waggle.commands.operation import operation
+from waggle.commands.queue_notices import (
+    UPGRADE_STEP,
+    QueueNotice,
+    describe_older_devices,
+    format_notices,
+    format_other_targets,
+    list_older_devices,
+    load_cached_notices,
+)
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.status.summary import (
@@ -61,6 +70,7 @@ from waggle.sync.replication_status import (
 from waggle.utils.debug import is_debug_enabled
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.scheduling import leaderboard
 
 COLUMNS = 80
@@ -166,16 +176,26 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The finished races with several candidates of which none was taken, the riskiest first."""
     running: tuple[RunningAgent, ...] = ()
     """The attempts in progress, on this device and on others."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
+    older_devices: tuple[str, ...] = ()
+    """The devices that recently ran the queue with a version that lacks some of its rules."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
+    yield from format_notices(result.notices)
+    if result.older_devices:
+        yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
     yield from _format_running(result.running)
     yield from format_linked_tasks(result.forge)
     if result.work:
         yield from format_queue_summary(result.work)
+    yield from format_other_targets(result.other_targets)
     yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
     yield from format_untrusted_candidates(result.untrusted)
     for line in (
@@ -231,6 +251,7 @@ def status(context: Context) -> StatusShape:
     admitted, held_back = space.count_accepted_and_unaccepted()
     candidates, task_count, older = count_open_candidates_and_tasks(db)
     writer = f"{space.journal.replica}/{context.agent.name}"
+    work = build_queue_summary(context)
     return StatusShape(
         replica=space.journal.replica,
         space=space.name,
@@ -259,7 +280,10 @@ def status(context: Context) -> StatusShape:
             {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
         ),
         race=_find_latest_race(context),
-        work=build_queue_summary(context),
+        work=work,
+        notices=load_cached_notices(space),
+        other_targets=count_tasks_of_other_targets(space, work.onto if work else ""),
+        older_devices=list_older_devices(space),
         race_questions=tuple(list_tasks_awaiting_answer(context)),
         forge=list_active_linked_tasks(space),
         retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),

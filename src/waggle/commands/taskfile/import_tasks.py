@@ -14,7 +14,7 @@ from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.taskfile.render import QUEUE_FILE
 from waggle.commands.tasks.claims import LEASE_S
-from waggle.commands.tasks.edit import TaskAddRequest, build_task_body
+from waggle.commands.tasks.edit import OntoOpt, TaskAddRequest, build_task_body
 from waggle.commands.tasks.text_edits import explain_text_changes
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.state.task_entries import State, TaskAdd
@@ -109,7 +109,7 @@ def _format_skipped(skipped: Sequence[UnimportedPart], limit: int | None) -> Ite
     writes=True,
     status=lambda result: EXIT_PARTIAL if result.not_read or result.unresolved else 0,
 )
-def import_queue(
+def import_queue(  # noqa: PLR0913 - the command's options
     context: Context,
     path: Annotated[
         str, arg("[FILE]", "the file or directory to import (default: QUEUE.md)")
@@ -125,6 +125,7 @@ def import_queue(
     rewrite: Annotated[
         bool, opt("write task numbers into a Markdown list, and keep it up to date")
     ] = False,
+    onto: OntoOpt = None,
 ) -> Imported:
     """Import tasks from a list, plan or export.
 
@@ -142,7 +143,16 @@ def import_queue(
         tag=tag,
         statuses=dict(map(_parse_status_option, status)),
     )
-    return import_queue_file(context, path, test, options)
+    if onto:
+        from waggle.commands.tasks.targets import resolve_target  # slow to load
+
+        onto = resolve_target(context, onto).name
+    imported = import_queue_file(context, path, test, options, onto)
+    if onto and not dry_run:
+        imported.notes.append(
+            f"the added tasks are for {onto}; `waggle task edit TASK --onto` moves earlier ones"
+        )
+    return imported
 
 
 def _parse_status_option(text: str) -> tuple[str, State]:
@@ -157,14 +167,20 @@ def _parse_status_option(text: str) -> tuple[str, State]:
 
 
 def import_queue_file(
-    context: Context, path: str, tests: tuple[str, ...], options: ImportOptions | None = None
+    context: Context,
+    path: str,
+    tests: tuple[str, ...],
+    options: ImportOptions | None = None,
+    onto: str | None = None,
 ) -> Imported:
-    """Import a task file. `tests` apply to new tasks that have none of their own."""
+    """Import a task file. New tasks get the target `onto`, and `tests` unless they have any."""
     options = options or ImportOptions()
     writers: list[EntryWriter] = []
 
     def build_template(own_tests: tuple[str, ...]) -> TaskAdd:
-        return build_task_body(context, TaskAddRequest(title="template", test=own_tests or tests))
+        return build_task_body(
+            context, TaskAddRequest(title="template", test=own_tests or tests, onto=onto)
+        )
 
     def open_writer() -> EntryWriter:
         ensure_store(context)

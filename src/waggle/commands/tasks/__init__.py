@@ -4,5 +4,6 @@ edit        adds, edits, completes and removes tasks
 claims      takes, renews and releases claims
 listing     lists and shows tasks
 text_edits  what a new text means for runs and candidates
+targets     the --onto and --base options
 output      their result types and text output
 """

@@ -20,14 +20,16 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
+from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.tasks import output
-from waggle.errors import NotFoundError, WaggleError
+from waggle.errors import EXIT_FAILED, NotFoundError, WaggleError
 from waggle.ledger import task_locks
 from waggle.log.entry import Body
 from waggle.log.line import validate_name
 from waggle.ranking import candidates
 from waggle.state import cycles
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.targets import TargetMove
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
     FIELDS,
@@ -49,6 +51,7 @@ from waggle.state.tasks import (
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.workqueue.integration.task_targets import find_task_target
 
 WorkOpt = Annotated[
     tuple[str, ...],
@@ -71,6 +74,9 @@ ResultsOpt = Annotated[
 FROM_FILE_HELP = "; @FILE reads it from a file (up to 10 MiB)"
 PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
 BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
+OntoOpt = Annotated[
+    str | None, opt("the branch to land on (default: that of the first worker)", "BRANCH")
+]
 
 
 class TaskAddRequest(Struct, frozen=True, kw_only=True):
@@ -97,6 +103,7 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     label: Annotated[tuple[str, ...], opt("a label for finding the task", "LABEL")] = ()
     review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
     assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
+    onto: OntoOpt = None
 
 
 class TaskAdded(Model, frozen=True, kw_only=True):
@@ -122,15 +129,38 @@ def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
         return None
 
 
+def _resolve_target_and_base(context: Context, request: TaskAddRequest) -> tuple[str, str | None]:
+    """Return the target that `request` names or implies, or else "", and the base commit."""
+    if not (request.onto or request.base):
+        return "", _resolve_base_commit(context, None)
+    from waggle.commands.tasks import targets  # slow to load
+
+    onto, base = "", None
+    if request.base:
+        onto, revision = targets.find_named_branch(context, request.base)
+        base = _resolve_base_commit(context, revision)
+    if request.onto:
+        target = targets.resolve_target(context, request.onto)
+        return target.name, base or target.commit
+    return onto, base
+
+
 def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
     if request.rule is not None:
         from waggle.ranking import outcome
 
         outcome.parse_rule_expression(request.rule)
+    onto, base = _resolve_target_and_base(context, request)
+    parent = context.environ.get("WAGGLE_TASK") if is_race_agent(context.environ) else None
+    if parent:
+        onto = find_task_target(context.space, parent)
     return TaskAdd(
         title=request.title,
         prompt=request.prompt or "",
-        base=_resolve_base_commit(context, request.base),
+        base=base,
+        pins_base=bool(request.base),
+        onto=onto,
+        parent=parent,
         rule=request.rule,
         tests=tuple(dict.fromkeys(map(context.make_cwd_command_portable, request.test))),
         setup=request.setup and context.make_cwd_command_portable(request.setup),
@@ -290,6 +320,7 @@ class EditRequest(Struct, frozen=True, kw_only=True):
         bool, opt("only correct the text: running agents and candidates stay valid")
     ] = False
     supersedes: SupersedesOpt = ()
+    onto: Annotated[str | None, opt("put the task into this branch's queue", "BRANCH")] = None
 
 
 class TaskWritten(Model, frozen=True, kw_only=True):
@@ -307,13 +338,16 @@ class TaskWritten(Model, frozen=True, kw_only=True):
 
 def _append_task_edit(
     context: Context,
-    body: TaskEdit | TaskBound | TaskRemove,
-    extra_body: Body | None = None,
+    body: TaskEdit | TaskBound | TaskRemove | TargetMove,
+    *extra_bodies: Body | None,
     content: Mapping[str, bytes] | None = None,
 ) -> TaskWritten:
-    """Append an edit and any accompanying entry, and return the task's new state."""
+    """Append an edit and any accompanying entries, and return the task's new state."""
     context.space.refuse_if_invited("edit, finish or remove tasks by hand")
-    written, body = context.append(body, *([extra_body] if extra_body else []), content=content)
+    written, body = context.append(body, *filter(None, extra_bodies), content=content)
+    changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))
+    if changes_queue and not is_race_agent(context.environ):
+        refresh_snapshot(context, body.task)
     db = context.space.refresh_view()
     task = find_task(db, body.task)
     return TaskWritten(
@@ -390,19 +424,9 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         "assignee": _validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
     }
     values = {name: value for name, value in requested.items() if value is not None}
-    new_bounds = None
-    if request.work or request.protect or request.no_globs:
-        resolved_task = context.resolve_task(task)
-        current_bounds = (
-            WorkPaths()
-            if request.no_globs
-            else read_allowed_and_denied_globs(context.space.refresh_view(), resolved_task)
-        )
-        new_bounds = build_work_and_protect_entry(
-            context, resolved_task, current_bounds, work=request.work, protect=request.protect
-        )
-    if new_bounds is not None and not (values or request.keep):
-        return _append_task_edit(context, new_bounds)
+    settings = _build_setting_entries(context, task, request)
+    if settings and not (values or request.keep):
+        return _append_task_edit(context, *settings)
     if not (values or request.keep):
         raise WaggleError(
             "invalid",
@@ -411,11 +435,34 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         )
     superseded = output.select_superseded_writes(context, task, values, request.supersedes)
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
-    return _append_text_edit(context, body, new_bounds, prompt, keep=request.keep)
+    return _append_text_edit(context, body, settings, prompt, keep=request.keep)
+
+
+def _build_setting_entries(
+    context: Context, task: str, request: EditRequest
+) -> list[TaskBound | TargetMove]:
+    """Return the entries for the options in `request` that are not fields of `task`."""
+    entries: list[TaskBound | TargetMove] = []
+    if request.work or request.protect or request.no_globs:
+        resolved_task = context.resolve_task(task)
+        current_bounds = (
+            WorkPaths()
+            if request.no_globs
+            else read_allowed_and_denied_globs(context.space.refresh_view(), resolved_task)
+        )
+        bounds = build_work_and_protect_entry(
+            context, resolved_task, current_bounds, work=request.work, protect=request.protect
+        )
+        entries.append(bounds)
+    if request.onto:
+        from waggle.commands.tasks import targets  # slow to load
+
+        entries.append(targets.build_move(context, task, request.onto))
+    return entries
 
 
 def _append_text_edit(
-    context: Context, body: TaskEdit, bounds: TaskBound | None, prompt: str, *, keep: bool
+    context: Context, body: TaskEdit, settings: Sequence[Body], prompt: str, *, keep: bool
 ) -> TaskWritten:
     """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
     from waggle.agents.runs import prompts, task_text
@@ -429,13 +476,15 @@ def _append_text_edit(
     if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
         before = ""  # the first call has changed the text already
     body = text_edits.keep_results(context, task, body, prompt) if keep else body
-    outcome = _append_task_edit(context, body, bounds, prompts.build_prompt_attachment(prompt))
+    outcome = _append_task_edit(
+        context, body, *settings, content=prompts.build_prompt_attachment(prompt)
+    )
     prompts.save_oversized_prompt_locally(space, task.id, prompt)
     task = context.resolve_task(task.id)
     if is_race_agent(context.environ):  # it does not see the whole queue
         return outcome
     if keep:
-        text_edits.refresh_task_states(context)
+        text_edits.refresh_task_states(context, task.id)
         effect = "its runs and candidates count for this text"
     else:
         changed = [] if before == task_text.hash_task_text(space, task) else [task]
@@ -494,7 +543,7 @@ def _format_removed_task(result: TaskWritten) -> Iterator[str]:
         name = shorten_id(result.task.id)
         yield (
             f"review the edit, then remove the task again: waggle task remove {name} --supersedes "
-            "IDS"
+            f"{result.task.seen}"
         )
 
 
@@ -502,6 +551,7 @@ def _format_removed_task(result: TaskWritten) -> Iterator[str]:
     "task remove",
     example="waggle task remove 3fa2b1c0",
     show=_format_removed_task,
+    status=lambda result: 0 if result.task.removed else EXIT_FAILED,
     writes=True,
     in_race="own tasks",
 )

@@ -8,6 +8,7 @@ from hashlib import blake2b
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.commands.context import Context
 from waggle.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
@@ -20,6 +21,7 @@ from waggle.state.fields import (
     Fields,
     FieldWrite,
     find_edits_surviving_removal,
+    is_bookkeeping,
     list_current_writes,
     read_write_ids,
 )
@@ -36,6 +38,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.integration.task_targets import load_targets
 
 _SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
 MAX_BLOCKERS_SHOWN = 5
@@ -99,6 +102,8 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     notes: tuple[str, ...]
     forge: ForgeLinks | None = None
     """Its issue and pull request, if it has either."""
+    onto: str = ""
+    """The branch that it is meant for; empty until it is named or a worker attempts it."""
 
 
 class WriteShape(Model, frozen=True, kw_only=True):
@@ -173,10 +178,13 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
     """Return the rows that lists show for tasks. Each row takes a few queries."""
     db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
     links = read_forge_links(context.space)
-    return [
+    listed_tasks = list(listed_tasks)
+    targets = load_targets(context.space, [task.id for task in listed_tasks]).by_task
+    rows = [
         _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
         for task in listed_tasks
     ]
+    return [replace(row, onto=targets.get(row.id, "")) for row in rows]
 
 
 def build_task_row(context: Context, task: Task) -> TaskRow:
@@ -306,9 +314,11 @@ def select_superseded_writes(
 ) -> tuple[str, ...]:
     """Return the writes that an edit of the fields `names` supersedes.
 
-    These are the task's original entry, the same agent's writes, and those in `supersedes`: id
-    prefixes, optionally separated by commas, or `all` for every current write. Another agent's
-    write is superseded only by name, because a writer that has not seen it cannot have judged it.
+    These are the task's original entry, the same agent's writes, workers' bookkeeping, and those in
+    `supersedes`: id prefixes, optionally separated by commas, or `all` for every current write.
+    Another agent's write is superseded only by name, because a writer that has not seen it cannot
+    have judged it.
+
     Raises `not_found` if an id matches no write to this task, and `ambiguous` if it matches
     several.
     """
@@ -323,7 +333,11 @@ def select_superseded_writes(
         head.id: None
         for name in names
         for head in fields[name].heads
-        if include_all or head.id == task or head.by == writer or head.id in named_ids
+        if include_all
+        or head.id == task
+        or head.by == writer
+        or head.id in named_ids
+        or is_bookkeeping(name, head)
     }
     return tuple(superseded)[:SUPERSEDED_MAX]
 
@@ -375,6 +389,8 @@ def format_task_row(task: TaskRow) -> Iterator[str]:
         annotations.append(f"waits for {format_truncated_list(blockers, MAX_BLOCKERS_SHOWN)}")
     if task.assignee:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
+    if task.onto:
+        annotations.append(f"onto {sanitize_line(task.onto, 40)}")
     if task.review:
         annotations.append("needs approval")
     if task.holder:

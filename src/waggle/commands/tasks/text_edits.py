@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -19,9 +18,6 @@ from waggle.state.tasks import Task
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.workqueue.scheduling import leaderboard, status_cache
-
-if TYPE_CHECKING:
-    from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:
@@ -42,13 +38,12 @@ def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "")
     return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])
 
 
-def refresh_task_states(context: Context) -> Snapshot | None:
-    """Take a new snapshot, and reopen or close the tasks whose candidates it treats differently."""
-    if snapshot := refresh_snapshot(context):
+def refresh_task_states(context: Context, *tasks: str) -> None:
+    """Refresh the queue of `tasks`, and reopen or close the tasks that it treats differently."""
+    if snapshot := refresh_snapshot(context, *tasks):
         from waggle.workqueue.scheduling import task_states  # slow to load
 
         task_states.mark_tasks_done_or_reopened(context.space, context.agent, snapshot)
-    return snapshot
 
 
 def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
@@ -58,10 +53,12 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
     worked_on = [
         task for task in tasks if task.id in holders or candidates.exist_for_task(db, task.id)
     ]
-    snapshot = refresh_task_states(context) if tasks else None
+    if tasks:
+        refresh_task_states(context, *(task.id for task in tasks))
     for task in worked_on:
         name = shorten_id(task.id)
-        is_open = snapshot.tasks[task.id].state != "done" if snapshot else task.state == "open"
+        cached = status_cache.find_task(space.store_dir, task.id)
+        is_open = cached.state != "done" if cached else task.state == "open"
         if status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True):
             effects.append(f"task {name} has landed, so the new text has no effect; add a new task")
         elif any(

@@ -130,7 +130,7 @@ def answer(
         )
     ]
     _resume_runs(context, resolved_task, slots)
-    refresh_snapshot(context)
+    refresh_snapshot(context, resolved_task.id)
     return Answered(
         task=resolved_task.id,
         questions=[question.text for question in questions],

@@ -30,7 +30,7 @@ from waggle.commands.test_config import collect_test_options, resolve_test_confi
 from waggle.errors import WaggleError
 from waggle.sandbox.base import require_on_path
 from waggle.testrunner.runner import TestEnvironment
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import budget
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
@@ -217,6 +217,7 @@ def create_worker_factory(
         silence_s=request.silence_timeout,
         reviewer=request.reviewer,
         agents_review=not request.no_reviewer,
+        has_default_target=not request.onto,
         session=context.environ.get("WAGGLE_SESSION"),
     )
     return WorkerFactory(

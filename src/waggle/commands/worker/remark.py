@@ -192,7 +192,9 @@ def _remark_on_task(
     if not (receivers or waiting):
         if is_race and others and not any(run.is_pending for run in others):
             return _revise_best_candidate(context, task, text, at, agent, sent)
-        refresh_snapshot(context)  # its candidate is out of date now, or its stop is lifted
+        refresh_snapshot(
+            context, task.id
+        )  # its candidate is out of date now, or its stop is lifted
         waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
     return SentMessage(
         task=task.id,

@@ -66,7 +66,7 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 
 def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
     space = context.space
-    settings, onto = load_queue_settings(context)
+    settings, onto = load_queue_settings(context, task.id)
     config = resolve_test_config(
         context, reuse_saved_options(context, settings), onto, detect_in=""
     )

@@ -31,6 +31,7 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
@@ -120,7 +121,7 @@ Morning = QueueSummary  # the released name
 
 def build_queue_summary(context: Context) -> QueueSummary | None:
     """Return the queue's summary, or None if no worker has ever run on this device."""
-    cached = status_cache.load_status(context.space.store_dir)
+    cached = _load_primary_status(context.space)
     if cached is None or not cached.tasks:
         return None
     # Import lazily: most clones have no workers, and `status` should start quickly there.
@@ -184,6 +185,21 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
             read_forge_links(context.space).keys() & {task.task for task in results}
         ),
     )
+
+
+def _load_primary_status(space: LocalSpace) -> CachedStatus | None:
+    """Return the primary target's cached status, without the tasks that others have taken since."""
+    cached = status_cache.load_status(space.store_dir)
+    if cached is None:
+        return None
+    unfinished = [task for task, item in cached.tasks.items() if item.state != "done"]
+    targets = load_targets(space, unfinished).by_task
+    tasks = {
+        task: item
+        for task, item in cached.tasks.items()
+        if targets.get(task, "") in {cached.onto, ""}
+    }
+    return msgspec.structs.replace(cached, tasks=tasks)
 
 
 def _build_waiting_task_models(

@@ -41,6 +41,7 @@ from waggle.utils.local_time import find_next_time, list_instants
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import target
+from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.workers.shutdown import Shutdown
@@ -93,8 +94,10 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     if result.not_landed:
         yield f"not landed: {sanitize_line(result.not_landed, 2000)}"
     elif any(not task.forge for task in result.branch.results) and not result.branch.stuck:
+        onto = format_onto_option(result.branch.selector)
         yield (
-            f"next: `waggle next` shows what would land, `waggle land` updates {result.branch.onto}"
+            f"next: `waggle next{onto}` shows what would land, `waggle land{onto}` updates "
+            f"{result.branch.onto}"
         )
 
 
@@ -292,6 +295,7 @@ async def _run_worker(
         **_build_reservation_callbacks(context, worker_factory.by.name),
     )
     config = worker_factory.build_config(loaded_policy, effective_policy, onto)
+    worker_factory.claim_primary_target(context.environ)
     announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
     worker = Worker(worker_context, config, onto)
     has_remote = (

@@ -4,7 +4,7 @@ model            the queue's state as plain values
 loader           reads that state from the view
 duplicate_tasks  removes tasks that several devices imported from the same line
 branch           the merge queue: which candidates are on the branch
-invited_review   which candidates of invited workers need a review
+landing_rules    which candidates need a review before they land
 merge_order      which candidate is merged next
 blame            test failures that keep a candidate off the branch
 forge_state      what pull requests and their feedback mean for the queue
@@ -14,6 +14,13 @@ branch_tests     runs the branch's tests
 failure_output   what failing tests printed, for the next agent
 bisection        which tree of the branch to test next
 target           finds, fetches and moves the target branch
+history          its recent commits, and the candidates that they name
+squashes         finds candidates in commits that do not name them
+landing_states   whether a candidate has landed, given the log and that history
+task_targets     the branch that each task is meant for
+target_discovery renamed targets, and the targets of older candidates
+target_files     where the store keeps each target's files
+work_settings    the last worker's settings for each target
 remote_branches  notices that the remote has renamed or deleted it
 push_errors      what to do when the remote refuses what should land
 """

@@ -317,6 +317,11 @@ _TRAILER = re.compile(
 )
 
 
+def parse_trailers(message: str) -> list[tuple[str, str]]:
+    """Return the key and the candidate of each trailer in `message` that names a candidate."""
+    return _TRAILER.findall(message)
+
+
 def parse_landed_candidates(messages: Iterable[str]) -> list[str]:
     """Return the candidates named in commit messages (oldest first), except reverted ones.
 
@@ -324,7 +329,7 @@ def parse_landed_candidates(messages: Iterable[str]) -> list[str]:
     """
     landed: dict[str, None] = {}
     for message in messages:
-        for key, candidate_id in _TRAILER.findall(message):
+        for key, candidate_id in parse_trailers(message):
             if key == CANDIDATE_TRAILER:
                 landed[candidate_id] = None
             else:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
-from waggle.state.branch import FAILING_MAX, TreeCheck
+from waggle.state.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
 from waggle.testrunner.baseline_check import CheckedBaseline, check_baseline
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.runner import TestEnvironment
@@ -189,6 +189,7 @@ class QueueTests:
             failing=self._limit_names([setup] if suite.setup_error else failing),
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
             flaky=self._limit_names(sorted(suite.flaky)),
+            rules=QUEUE_RULES,
         )
 
     def _limit_names(self, names: Iterable[str]) -> tuple[str, ...]:

@@ -22,7 +22,7 @@ from waggle.space import LocalSpace
 from waggle.state import branch, claims, forge, pauses, runs, steering, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.branch import TreeTestResult
-from waggle.state.fields import FieldWrite
+from waggle.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.state.runs import PlannedRun
 from waggle.state.tasks import Task, read_latest_edits
 from waggle.utils.clock import timestamp_to_millis
@@ -41,7 +41,7 @@ from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_GATE,
     NEWER_RANKING,
-    WORKER_NAME_PREFIX,
+    NEWER_TARGETS,
     Attempt,
     AttemptOutcome,
     ClaimHolder,
@@ -56,7 +56,6 @@ FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
 DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
 _NO_CANDIDATES = frozenset[str]()
-_TASK_REVIEW_REASON = "the task requires approval"
 
 
 def compute_tests_digest(commands: Sequence[str]) -> str:
@@ -101,9 +100,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
     db, now_ms = space.refresh_view(), space.runtime.now_ms()
     trusted = get_trusted_replicas(db, space.replica)
     listed = task_lists.list_tasks(db, -1, removed=True)
-    queued_candidates = _load_candidates(
-        db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
-    )
+    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests))
     queued_candidates |= _mark_outdated_candidates(space, listed, queued_candidates)
     records = _load_forge_records(db, trusted)
     planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
@@ -188,9 +185,9 @@ def _get_pause_reason(db: sqlite3.Connection) -> str | None:
 
 
 def _load_candidates(
-    db: sqlite3.Connection, trusted: Collection[str], review_tasks: Collection[str], digest: str
+    db: sqlite3.Connection, trusted: Collection[str], digest: str
 ) -> dict[str, QueuedCandidate]:
-    """Load the landable candidates. Those of `review_tasks` need a person's approval."""
+    """Load the landable candidates."""
     landable = candidates.list_landable(db, trusted)
     chosen, blamed = (
         branch.read_race_winners(db, trusted),
@@ -204,11 +201,8 @@ def _load_candidates(
     loaded = {}
     for row in landable:
         approved_at, rejected_at = decisions.get_decision_times(row)
-        review = "" if row.review in {NEWER_GATE, NEWER_RANKING} else row.review
+        review = "" if row.review in {NEWER_GATE, NEWER_RANKING, NEWER_TARGETS} else row.review
         is_from_invited = get_writer_replica(row.author) in enrolled
-        # A race's winner was chosen by a person, unless an invited worker says that it is one.
-        if row.task in review_tasks and (row.worked or is_from_invited):
-            review = review or _TASK_REVIEW_REASON
         verdict = verdicts.get(row.id)
         is_decided = row.id in chosen or (row.worked == 3 and row.at < decided_at.get(row.task, 0))
         has_failed = verdict is not None and verdict.kind == "failed"  # a hook can still reject it
@@ -368,6 +362,9 @@ def _load_tasks(
             depends=task.body.depends,
             labels=task.body.labels,
             assignee=task.body.assignee,
+            requires_review=task.body.review,
+            parent=task.body.parent or "",
+            pinned_base=(task.body.base or "") if task.body.pins_base else "",
             dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
             done_manually=task.state == "done"
             and state is not None

@@ -100,7 +100,7 @@ def _rank_candidates(
     for queued in queue_state.candidates.values():
         task = queue_state.tasks.get(queued.task)
         is_eligible = queued.is_eligible_for_branch or (include_review and queued.awaits_review)
-        if task is not None and not task.dropped and is_eligible:
+        if task is not None and not (task.dropped or task.is_withheld) and is_eligible:
             choices.setdefault(queued.task, []).append(queued)
     for candidates in choices.values():
         candidates.sort(key=_compute_candidate_sort_key)

@@ -15,6 +15,7 @@ from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
+from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.forge_entries import ForgeFeedback
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_name
@@ -27,9 +28,9 @@ NEWER_GATE = "it needs a newer version of waggle"
 """The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
 NEWER_RANKING = "it needs a newer version of waggle to compare it with the other candidates"
 """Like `NEWER_GATE`, for the candidates of a race, which older versions land despite a dispute."""
+NEWER_TARGETS = "it needs a newer version of waggle, which knows the branch that it is for"
+"""Like `NEWER_GATE`, in a project with several targets, which older versions do not keep apart."""
 UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
-WORKER_NAME_PREFIX = "worker-"
-"""The prefix of every worker's name."""
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
@@ -55,11 +56,23 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     is_from_forge: bool = False
     """Whether it was made from an issue, so that it lands only through a pull request."""
     hold: str = ""
-    """Why its issue keeps it from starting, or ""."""
+    """Why it may not start although its dependencies may be done, or ""."""
     is_stopped: bool = False
     """Whether a person has stopped it, so that no agent starts on it."""
     closed_pulls: int = 0
     """How many of its pull requests people have closed without merging since `edited_at`."""
+    requires_review: bool = False
+    parent: str = ""
+    """The task whose agent added it, or ""."""
+    pinned_base: str = ""
+    """The commit that its author wants agents to start from, or ""."""
+    onto: str = ""
+    """Its target, or "". This field and those below are set for the queue of one target."""
+    is_for_other_target: bool = False
+    is_withheld: bool = False
+    """Whether none of its candidates may be merged."""
+    needs_person: bool = False
+    """Whether its `hold` lasts until a person acts."""
 
 
 class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
@@ -121,6 +134,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     def needs_approval(self) -> bool:
         """Whether it lands only with the operator's approval."""
         return not self.accepted or bool(self.review)
+
+    @property
+    def is_acceptable(self) -> bool:
+        """Whether it was accepted or approved, and has not been rejected since."""
+        return (self.accepted or self.approved) and not self.rejected
 
     @property
     def is_outdated(self) -> bool:
@@ -280,6 +298,14 @@ class ClaimHolder(Struct, frozen=True):
         return self.until_ms > now_ms and get_writer_name(self.writer) != task.assignee
 
 
+class LandingDoubt(Struct, frozen=True):
+    """Why it is unknown whether a candidate has landed before."""
+
+    reason: str
+    started_at: int = 0
+    """The timestamp of the landing that has no outcome, if there is one."""
+
+
 class QueueState(Struct, frozen=True, kw_only=True):
     """Everything that the log records about the queue."""
 
@@ -315,6 +341,10 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The findings that need a person, by task."""
     paused: str | None = None
     """The reason that the operator paused all work, or None if it is not paused."""
+    absent: frozenset[str] = frozenset()
+    """The candidates that have landed but that the target lacks."""
+    in_doubt: Mapping[str, LandingDoubt] = {}
+    """The candidates that may have landed before, which only a person lands."""
 
     def is_cleared_to_land(self, tree: str) -> bool:
         """Return whether `tree` may land from this device without another test run."""

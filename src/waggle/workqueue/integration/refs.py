@@ -1,37 +1,67 @@
-"""The local branches that show the merge queue: `waggle/next` and `waggle/review`."""
+"""waggle's own branches, such as `waggle/next` and `waggle/review`, which show the merge queue."""
 
 from __future__ import annotations
 
+import os
+
 from waggle.git.locate import Repository
+from waggle.git.subprocess_git import ZERO_OID
+from waggle.utils.files import read_cache_file
 from waggle.workqueue.integration.target import find_checkout_dir
 from waggle.worktree.commits import open_common_git
 
-NEXT_REF = "refs/heads/waggle/next"
-REVIEW_REF = "refs/heads/waggle/review"
+PULL_REQUEST_COMMITS_FILE = "pull-request-branches.json"
 
 
-def update_queue_refs(repository: Repository, next_tip: str, review_tip: str) -> None:
+def get_queue_branches(selector: str) -> tuple[str, str]:
+    """Return the integration branch and the review branch of the target with this `selector`."""
+    prefix = f"waggle/onto/{selector}" if selector else "waggle"
+    return f"{prefix}/next", f"{prefix}/review"
+
+
+def list_queue_refs(selector: str) -> list[str]:
+    """Return the full names of those two branches."""
+    return [f"refs/heads/{name}" for name in get_queue_branches(selector)]
+
+
+def update_queue_refs(
+    repository: Repository, selector: str, next_tip: str, review_tip: str
+) -> None:
     """Point both branches at their tips, except one that is checked out somewhere."""
-    current = read_queue_refs(repository)
-    for ref, tip in ((NEXT_REF, next_tip), (REVIEW_REF, review_tip)):
+    current = read_queue_refs(repository, selector)
+    for ref, tip in zip(list_queue_refs(selector), (next_tip, review_tip), strict=True):
         if current.get(ref) != tip:
             _move_ref(repository, ref, tip)
 
 
-def move_refs_to_rewritten_tip(repository: Repository, tip: str, landed: str) -> None:
+def move_refs_to_rewritten_tip(
+    repository: Repository, selector: str, tip: str, landed: str
+) -> None:
     """Move the branches at `tip` to `landed`, its signed copy, so that they list nothing new."""
     if landed != tip:
-        for ref, commit in read_queue_refs(repository).items():
+        for ref, commit in read_queue_refs(repository, selector).items():
             if commit == tip:
                 _move_ref(repository, ref, landed)
 
 
-def read_queue_refs(repository: Repository) -> dict[str, str]:
+def delete_queue_refs(repository: Repository, selector: str) -> None:
+    """Delete both branches, except one that is checked out somewhere."""
+    for ref in read_queue_refs(repository, selector):
+        _move_ref(repository, ref, ZERO_OID)
+
+
+def read_queue_refs(repository: Repository, selector: str = "") -> dict[str, str]:
     """Return the commit of each of the two branches that exists."""
     listed = open_common_git(repository).run_text(
-        "for-each-ref", "--format=%(refname) %(objectname)", NEXT_REF, REVIEW_REF
+        "for-each-ref", "--format=%(refname) %(objectname)", *list_queue_refs(selector)
     )
     return dict(line.split() for line in listed.splitlines())
+
+
+def read_pull_request_commits(repository: Repository) -> dict[str, list[str]]:
+    """Return the commits that `waggle land --as` has put on each branch from this clone."""
+    path = os.path.join(repository.store_dir, PULL_REQUEST_COMMITS_FILE)
+    return read_cache_file(path, dict[str, list[str]]) or {}
 
 
 def _move_ref(repository: Repository, ref: str, commit: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from typing import Literal
 
 import msgspec
 from msgspec import Struct
@@ -53,13 +54,15 @@ def run_transfer(repository: Repository, environ: Mapping[str, str], *args: str)
 
 
 def fetch_branch(
-    repository: Repository, remote: str, name: str, environ: Mapping[str, str]
-) -> bool:
-    """Update a branch's tracking ref. Return False only if the remote says that it lacks it."""
+    repository: Repository, remote: str, name: str, environ: Mapping[str, str], *options: str
+) -> Literal["fetched", "gone", "failed"]:
+    """Update a branch's tracking ref. It is `gone` only if the remote says that it lacks it."""
     spec = f"+refs/heads/{name}:refs/remotes/{remote}/{name}"
-    options = ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    options += ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
     result = run_transfer(repository, environ, "fetch", *options, "--refmap=", remote, spec)
-    return result.status == 0 or "find remote ref" not in result.stderr
+    if result.status == 0:
+        return "fetched"
+    return "gone" if "find remote ref" in result.stderr else "failed"
 
 
 def has_branch_changed(
@@ -111,7 +114,7 @@ def make_branch_gone_error(
     other = sanitize_line(branches.likely_target) or "BRANCH"
     next_step = (
         f"Name the branch to use: `waggle work --onto {other}`, `waggle next {other}` or "
-        f"`waggle land {other}`."
+        f"`waggle land {other}`. `waggle task edit TASK --onto {other}` moves a task there."
     )
     if last_commit:
         next_step += (

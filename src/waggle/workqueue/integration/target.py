@@ -1,12 +1,10 @@
-"""The target branch: finding, fetching and moving it, and reading which candidates it contains."""
+"""The target branch: finding, fetching and moving it."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
-from functools import cache
+from collections.abc import Mapping
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -16,45 +14,10 @@ from waggle.git.remote import normalize_url
 from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git, GitFailedError
 from waggle.git.transport import classify_push_failure
-from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import push_errors, remote_branches
-from waggle.workqueue.integration.branch import parse_landed_candidates
-from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
-from waggle.workqueue.integration.model import QueueState
-from waggle.workqueue.settings.test_config import TestOptions
-from waggle.worktree import lfs
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
 from waggle.worktree.commits import open_common_git
-
-_SETTINGS_FILE = "work.json"
-
-
-class WorkSettings(TestOptions, frozen=True, kw_only=True):
-    """The settings of this device's last worker, which later commands on the queue also use.
-
-    `tests`, `slow_tests` and `setup` include what the target required at the time.
-    """
-
-    onto: str = ""
-    slow_tests: tuple[str, ...] = ()
-    added_setup: str | None = None
-    """The value of `--setup` or "". None if an earlier version saved the settings."""
-
-    @property
-    def branch_tests(self) -> tuple[str, ...]:
-        """All commands that the integration branch must pass."""
-        return tuple(dict.fromkeys((*self.tests, *self.slow_tests)))
-
-
-def load_settings(store_dir: str) -> WorkSettings | None:
-    """Return the settings of the last local worker, or None if none has run. Raise `damaged`."""
-    remedy = "run `waggle work` with its earlier options, such as --onto and --test"
-    return read_saved_file(f"{store_dir}/{_SETTINGS_FILE}", WorkSettings, remedy)
-
-
-def save_settings(store_dir: str, settings: WorkSettings) -> None:
-    """Store the settings for later commands."""
-    write_private_file(f"{store_dir}/{_SETTINGS_FILE}", msgspec.json.encode(settings).decode())
 
 
 class Target(Struct, frozen=True, kw_only=True):
@@ -68,6 +31,15 @@ class Target(Struct, frozen=True, kw_only=True):
     commit: str
     renamed_from: str = ""
     """The name that was asked for, if the remote has renamed that branch."""
+    is_stale: bool = False
+    """Whether fetching it failed, so that the remote may have moved on."""
+    is_primary: bool = True
+    """Whether commands in this clone use it unless they are given another."""
+
+    @property
+    def selector(self) -> str:
+        """The name that selects it in commands, refs and files; "" for the primary target."""
+        return "" if self.is_primary else self.name
 
 
 def fetch_target_branch(
@@ -81,6 +53,23 @@ def fetch_target_branch(
     A branch that is still at the commit `expected` is only listed. Even a fetch of nothing walks
     the commits of all refs, which include the archived logs.
     """
+    target = _fetch_branch(repository, requested, environ, expected)
+    saved = load_settings(repository.store_dir) or WorkSettings()
+    if not (saved.onto or requested):
+        return target
+    primary = saved.onto or find_default_branch(repository, target.remote)
+    return replace(target, is_primary=target.name == primary)
+
+
+def find_default_branch(repository: Repository, remote: str | None) -> str:
+    """Return the default branch of `remote` as git last recorded it, or else the current one."""
+    remote_default = _read_remote_default(open_common_git(repository), remote) if remote else ""
+    return remote_default or _read_current_branch(repository)
+
+
+def _fetch_branch(
+    repository: Repository, requested: str, environ: Mapping[str, str], expected: str
+) -> Target:
     git = open_common_git(repository)
     remote = choose_remote(git)
     name = requested
@@ -96,9 +85,14 @@ def fetch_target_branch(
             and git.find_commit(ref) == expected
             and not remote_branches.has_branch_changed(repository, remote, name, expected, environ)
         )
-        exists = is_current or remote_branches.fetch_branch(repository, remote, name, environ)
+        outcome = "fetched"
+        if not is_current:
+            outcome = remote_branches.fetch_branch(repository, remote, name, environ)
+        exists = outcome != "gone"
         commit = expected if is_current else git.find_commit(ref)
-        tracked = Target(name=name, remote=remote, ref=ref, commit=commit)
+        tracked = Target(
+            name=name, remote=remote, ref=ref, commit=commit, is_stale=outcome == "failed"
+        )
         if exists and tracked.commit:
             remote_branches.record_seen_branch(
                 repository.store_dir, ref, tracked.commit, is_default=is_default
@@ -175,7 +169,7 @@ def _follow_renamed_branch(
                 store_dir, missing.ref, last_commit or commit, is_default=True
             )
             if (settings := load_settings(store_dir)) and settings.onto == name:
-                save_settings(store_dir, replace(settings, onto=new_name))
+                save_settings(store_dir, replace(settings, onto=new_name), as_primary=True)
             return Target(name=new_name, remote=remote, ref=ref, commit=commit, renamed_from=name)
     raise remote_branches.make_branch_gone_error(remote, name, last_commit, branches)
 
@@ -210,45 +204,6 @@ def list_target_warnings(
     return warnings
 
 
-# --- landed candidates ---------------------------------------------------------------------------
-
-
-def list_landed_candidates(
-    repository: Repository, commit: str, queue_state: QueueState, recorded: Iterable[str]
-) -> list[str]:
-    """Return the candidates in `commit`, oldest first, from its trailers and from `recorded`."""
-    if not queue_state.candidates:
-        return []
-    # Do not limit by date: a commit with an old date would hide its ancestors.
-    oldest_base = min(queue_state.candidates.values(), key=lambda candidate: candidate.at).base
-    arguments = ("log", "--reverse", "--topo-order", "--format=%B%x00", "--ignore-missing")
-    filters = ("--fixed-strings", "--grep=Waggle-", commit, f"^{oldest_base}")
-    output = open_common_git(repository).run(*arguments, *filters)
-    messages = output.decode(errors="replace").split("\0")
-    in_history = parse_landed_candidates(messages)
-    # A squashed candidate has no trailer, but a commit that reverts it still applies.
-    squashed = parse_landed_candidates(
-        [
-            *(
-                f"{CANDIDATE_TRAILER}: {candidate}"
-                for candidate in recorded
-                if candidate in queue_state.candidates
-            ),
-            *messages,
-        ]
-    )
-    with_trailer = set(in_history)
-    return [*(candidate for candidate in squashed if candidate not in with_trailer), *in_history]
-
-
-def filter_still_landed(
-    repository: Repository, commit: str, recorded: Sequence[tuple[str, str]]
-) -> list[str]:
-    """Return the recorded candidates whose landing commit is still an ancestor of `commit`."""
-    is_ancestor = cache(open_common_git(repository).is_ancestor)
-    return [candidate for candidate, landed in recorded if is_ancestor(landed, commit)]
-
-
 # --- moving branches -----------------------------------------------------------------------------
 
 
@@ -269,16 +224,14 @@ def move_target(
 ) -> None:
     """Atomically move the target from the commit that the branch was built on to the tested `tip`.
 
-    Git LFS content is pushed first. Raise `busy` if the target has moved since, `not_allowed` if
-    the remote refuses the push, `unreachable` if the push fails otherwise, and `would_lose` if
-    local changes are in the way.
+    Raise `busy` if the target has moved since, `not_allowed` if the remote refuses the push, and
+    `would_lose` if local changes are in the way. Raise `unreachable` if the outcome is unknown.
     """
     if target.remote is None:
         _move_local_branch(repository, target, tip)
         return
     ref = f"refs/heads/{target.name}"
     lease = f"--force-with-lease={ref}:{target.commit}"
-    lfs.push_content_of_commits(repository, target.remote, target.commit, tip, environ)
     if failure := push_refs(repository, target.remote, {ref: tip}, environ, lease):
         raise _make_push_error(repository, target.remote, target, tip, failure)
     open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)

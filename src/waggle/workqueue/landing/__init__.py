@@ -1,6 +1,7 @@
 """Moving the target branch to the candidates that may land.
 
 landing              signs the commits that land and moves the target
+target_mover         records a landing before and after the target moves
 landing_plan         decides what may land, and has it tested
 commit_hooks         runs the user's hooks in the sandbox
 pull_request_branch  the branch for `land --as`

@@ -11,7 +11,7 @@ import os
 import re
 import shlex
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
@@ -26,12 +26,12 @@ from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.workqueue.integration.commit_message import append_trailers
 from waggle.workqueue.integration.refs import move_refs_to_rewritten_tip
-from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, requires_signature
 from waggle.worktree import run_dirs
 from waggle.worktree.commits import open_common_git
-from waggle.worktree.hooks import find_commit_hooks
+from waggle.worktree.hooks import find_commit_hooks, has_push_hook
 
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""
@@ -59,7 +59,7 @@ class _Commit(Struct, frozen=True, kw_only=True):
 
 async def land_commits(
     test_env: TestEnvironment,
-    target: Target,
+    mover: TargetMover,
     tip: str,
     environ: Mapping[str, str],
     directory: str,
@@ -67,22 +67,38 @@ async def land_commits(
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
 ) -> str:
-    """Move `target` to the tested `tip`, after hooks and signing, and return the new commit.
+    """Have `mover` land the tested `tip`, after hooks and signing, and return the new commit.
 
     Raise the same errors as applying the policy and moving the target. The target moves atomically.
     """
     commit = await rewrite_with_hooks_and_signing(
         test_env,
-        target.commit,
+        mover.target.commit,
         tip,
         environ,
         directory,
         environments=environments,
         run_hooks=run_hooks,
     )
-    await asyncio.to_thread(move_target, test_env.repository, target, commit, environ)
-    await asyncio.to_thread(move_refs_to_rewritten_tip, test_env.repository, tip, commit)
+    repository = test_env.repository
+    if run_hooks and mover.target.remote:
+        await asyncio.to_thread(announce_skipped_push_hook, repository, environ, mover.warn)
+    await asyncio.to_thread(mover.move_and_record, commit, environ)
+    await asyncio.to_thread(
+        move_refs_to_rewritten_tip, repository, mover.target.selector, tip, commit
+    )
     return commit
+
+
+def announce_skipped_push_hook(
+    repository: Repository, environ: Mapping[str, str], warn: Callable[[str], None]
+) -> None:
+    """Call `warn` if the user has a `pre-push` hook, which waggle's pushes skip."""
+    if has_push_hook(repository, environ):
+        warn(
+            "your pre-push hook is skipped, because it could run agents' code outside the sandbox. "
+            "To enforce its checks, add them to `tests` or `slow_tests` in .waggle.toml"
+        )
 
 
 async def rewrite_with_hooks_and_signing(

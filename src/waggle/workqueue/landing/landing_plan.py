@@ -12,17 +12,16 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
-from waggle.ranking.verdicts import format_verdict
 from waggle.space import LocalSpace
 from waggle.state.branch import TreeCheck
 from waggle.testrunner.verdict import format_failing
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.blame import explain_test_count_shortfall
 from waggle.workqueue.integration.branch import build_candidate_commit
-from waggle.workqueue.integration.invited_review import ReviewRules
+from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.model import BranchPrefix, QueuedCandidate, QueueState
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.model import BranchPrefix, QueueState
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.worktree import commits
 
@@ -129,16 +128,15 @@ def merge_race_candidate(
     queue = load_queue_state(space, settings.branch_tests)
     tip = _merge_candidates_onto(queue, repository, head, [candidate])
     winner = queue.candidates[candidate]
-    _require_accepted_or_approved(winner)
-    if winner.is_from_invited and not winner.approved:
-        paths = MergeCache(repository).get_changed_paths(head, tip)
-        if reason := ReviewRules(repository, queue, head).explain_required_review(winner, paths):
-            name = shorten_id(candidate)
-            raise WaggleError(
-                "failed",
-                f"nothing landed: candidate {name} needs a review: {sanitize_line(reason, 300)}",
-                f"Read `waggle diff {name}`, run `waggle approve {name}`, then `waggle land`.",
-            )
+    paths = MergeCache(repository).get_changed_paths(head, tip)
+    reason = LandingRules(repository, queue, head).explain_required_review(winner, paths)
+    if reason and not winner.approved:
+        name = shorten_id(candidate)
+        raise WaggleError(
+            "failed",
+            f"candidate {name} needs a review: {sanitize_line(reason, 300)}",
+            f"Read `waggle diff {name}`, then run `waggle apply {name}`.",
+        )
     if settings.slow_tests or (head != race_base and settings.tests):
         prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
         _require_tests_passed(run_tests(settings, prefix))
@@ -153,7 +151,7 @@ def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> i
         *snapshot.branch.candidate_by_task,
         *(queue.candidates[candidate].task for candidate in included),
     }
-    return sum(task in queue.tasks and not queue.tasks[task].dropped for task in tasks)
+    return sum(task in snapshot.tasks and not queue.tasks[task].dropped for task in tasks)
 
 
 def _require_tests_passed(check: TreeCheck) -> None:
@@ -172,21 +170,6 @@ def _require_unblocked_branch(snapshot: Snapshot) -> None:
             f"nothing landed: {snapshot.branch.blocked_reason}",
             "Revert it manually with `git revert`, or approve the candidate again.",
         )
-    for candidate in snapshot.branch.candidates:
-        _require_accepted_or_approved(snapshot.queue.candidates[candidate])
-
-
-def _require_accepted_or_approved(candidate: QueuedCandidate) -> None:
-    """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
-    if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
-        return
-    name, verdict = shorten_id(candidate.id), sanitize_line(format_verdict(candidate.verdict), 300)
-    raise WaggleError(
-        "failed",
-        f"nothing landed: candidate {name} is not accepted ({verdict})",
-        f"Read `waggle diff {name}`, run `waggle approve {name}` or"
-        f" `waggle reject {name} --reason TEXT`, then `waggle land`.",
-    )
 
 
 def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[str]:

@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.utils.files import read_cache_file, write_private_file
-from waggle.workqueue.integration import push_errors
+from waggle.utils.files import write_private_file
+from waggle.workqueue.integration import push_errors, refs
 from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import (
     Target,
@@ -25,7 +25,6 @@ from waggle.workqueue.integration.target import (
 from waggle.worktree import lfs
 from waggle.worktree.commits import open_common_git
 
-_PUSHED_COMMITS_FILE = "pull-request-branches.json"
 _COMMITS_MAX = 20
 """How many of a branch's past commits are remembered: a push may have failed, or seemed to."""
 _DERIVED_BRANCHES = ("waggle/next", "waggle/review")
@@ -79,7 +78,7 @@ def require_overwritable_branch(
             f"{name} is the target branch; it was not touched",
             "Run `waggle land` to move it, or choose another name.",
         )
-    ref, pushed = f"refs/heads/{name}", _read_pushed_commits(repository).get(name, [])
+    ref, pushed = f"refs/heads/{name}", refs.read_pull_request_commits(repository).get(name, [])
     local = "" if name in _DERIVED_BRANCHES else open_common_git(repository).find_commit(ref)
     remote = _find_remote_commit(repository, target.remote, ref, environ) if target.remote else ""
     if remote is None:  # the lease still protects it, and the push will report the error
@@ -123,11 +122,11 @@ def update_and_push_branch(
             f"branch {branch.name} is checked out in {directory}; it was not touched",
             "Switch to another branch there and run the command again, or choose another name.",
         )
-    pushed = _read_pushed_commits(repository)
+    pushed = refs.read_pull_request_commits(repository)
     commits = (*pushed.get(branch.name, [])[-_COMMITS_MAX:], branch.remote_commit, commit)
     pushed[branch.name] = list(dict.fromkeys(filter(None, commits)))
     write_private_file(
-        os.path.join(repository.store_dir, _PUSHED_COMMITS_FILE),
+        os.path.join(repository.store_dir, refs.PULL_REQUEST_COMMITS_FILE),
         msgspec.json.encode(pushed).decode(),
     )
     if moves_locally:
@@ -149,12 +148,3 @@ def update_and_push_branch(
             f"{failure.text}",
             next_step,
         )
-
-
-def _read_pushed_commits(repository: Repository) -> dict[str, list[str]]:
-    return (
-        read_cache_file(
-            os.path.join(repository.store_dir, _PUSHED_COMMITS_FILE), dict[str, list[str]]
-        )
-        or {}
-    )

@@ -2,6 +2,8 @@
 
 scheduler          a worker's decisions, as pure functions
 snapshot           that state together with the branches built from it
+target_queue       narrows the queue to one target
+landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
 task_states        marks tasks as done or reopens them
 leaderboard        reads and ranks one task's candidates

@@ -52,6 +52,8 @@ def hold_disputed_candidates(
         queued, ids = queue_state.tasks.get(task), {item.id for item in rivals}
         if len(ids) < 2 or queued is None or queued.dropped or not landed.isdisjoint(ids):
             continue
+        if queued.is_withheld:
+            continue
         ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
         passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
         is_race_open = sum(item.awaits_choice for item in rivals) > 1

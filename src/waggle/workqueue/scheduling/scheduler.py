@@ -109,6 +109,7 @@ def compute_task_states(
             now_ms,
         )
         for task in queue_state.tasks.values()
+        if not task.is_for_other_target
     }
     states |= _compute_review_task_states(queue_state, accepted, branch)
     # A rebase would start without the others' changes, so their failure is feedback instead.
@@ -403,15 +404,15 @@ def get_dependency_candidates(branch: Branch, task: QueuedTask) -> frozenset[str
     )
 
 
-def _describe_missing_dependencies(queue_state: QueueState, missing: Iterable[str]) -> str:
-    unknown = sum(dependency not in queue_state.tasks for dependency in missing)
-    dropped = sum(
-        dependency in queue_state.tasks and queue_state.tasks[dependency].dropped
-        for dependency in missing
-    )
-    if dropped:
+def _describe_missing_dependencies(queue_state: QueueState, missing: Sequence[str]) -> str:
+    known = [queue_state.tasks[task] for task in missing if task in queue_state.tasks]
+    if any(task.dropped for task in known):
         return "a dependency was dropped: edit `depends`, or reopen that task"
-    return "a dependency has not been synced to this device yet" if unknown else ""
+    if other := next((task.onto for task in known if task.is_for_other_target), None):
+        return f"this branch lacks a dependency that is for {other}: edit `depends` or `onto`"
+    if len(known) < len(missing):
+        return "a dependency has not been synced to this device yet"
+    return ""
 
 
 def _count_kills_without_progress(attempts: Iterable[Attempt]) -> int:

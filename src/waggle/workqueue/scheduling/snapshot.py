@@ -2,30 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import LANDED_MAX, ResultLanded, list_landed_candidates
-from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration import refs, target
+from waggle.space import LocalSpace
+from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
-from waggle.workqueue.integration.branch import Branch, parse_landed_candidates
-from waggle.workqueue.integration.invited_review import build_checked_branches
-from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.model import BranchPrefix, QueueState
+from waggle.workqueue.integration.branch import Branch
+from waggle.workqueue.integration.landing_rules import build_checked_branches
+from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
+from waggle.workqueue.scheduling.target_queue import TargetQueueLoader
 from waggle.worktree import commits
-
-_RECORDING_AGENT = Agent(name="waggle-branch")
-"""The author of the entries that record which candidates reached the target."""
 
 
 class Snapshot(Struct, frozen=True, kw_only=True):
@@ -35,7 +30,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     target: Target
     branch: Branch
     tasks: Mapping[str, ScheduledTask]
-    """The state of each task."""
+    """The state of each task that is not meant for another target."""
     tips: tuple[str, ...]
     """The target's commit, followed by the integration branch's commits."""
     trees: tuple[str, ...]
@@ -48,10 +43,40 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """Tests that fail on the tip of `waggle/next` and are excused because the target fails them."""
     local: Snapshot | None = None
     """The branch without the tasks from a forge, if `waggle/next` contains any."""
+    unattended: Snapshot | None = None
+    """That branch without the candidates that may have landed before, if there are any."""
 
     def for_landing(self) -> Snapshot:
         """Return this snapshot with only what may land without a pull request."""
         return self.local or self
+
+    def for_unattended_landing(self) -> Snapshot:
+        """Return this snapshot with only what a worker may land by itself."""
+        return self.unattended or self.for_landing()
+
+    def list_doubts(self) -> dict[str, LandingDoubt]:
+        """Return the tasks on the branch whose change may have landed before, with the reason."""
+        candidates = self.queue.candidates
+        merged = {candidates[item].task for item in self.branch.candidates}
+        return {
+            candidates[item].task: doubt
+            for item, doubt in self.queue.in_doubt.items()
+            if candidates[item].task in merged
+            # One that never started to land and cannot be merged says nothing about its successor.
+            if doubt.started_at or item not in self.review_branch.excluded
+        }
+
+    def list_notices(self) -> dict[str, str]:
+        """Return why tasks wait for a person, other than for a review or an answer, by task."""
+        tasks = self.queue.tasks.values()
+        notices = {task.id: task.hold for task in tasks if task.needs_person and not task.dropped}
+        land = f"waggle land{format_onto_option(self.target.selector)}"
+        for task, doubt in self.list_doubts().items():
+            notices[task] = (
+                f"no worker lands its change, which may have been on {self.target.name} before: "
+                f"{doubt.reason}. `{land}` lands it"
+            )
+        return notices
 
     def for_review_branch(self) -> Snapshot:
         """Return this snapshot with `waggle/review` in place of `waggle/next`."""
@@ -100,16 +125,8 @@ def take_snapshot(
     With `is_read_only`, the log, the queue's refs and the status cache stay as they are.
     """
     repository = space.repository
-    target_branch = target.fetch_target_branch(repository, onto, environ)
-    if not is_read_only:
-        _record_squashed_landings(space, merge_cache, target_branch)
-    queue_state = load_queue_state(space, tests)
-    recorded = target.filter_still_landed(
-        repository, target_branch.commit, _list_recorded_landings(space, queue_state, target_branch)
-    )
-    on_target = target.list_landed_candidates(
-        repository, target_branch.commit, queue_state, recorded
-    )
+    loaded = TargetQueueLoader(space, merge_cache, environ, is_read_only).load_queue(onto, tests)
+    queue_state, target_branch, on_target = loaded.queue, loaded.target, loaded.on_target
     # Neither an edit nor a push to a pull request has an effect on what has landed.
     landed = {
         item: replace(queued, outdated_text="", base=base, commit=commit, published_change=None)
@@ -125,20 +142,23 @@ def take_snapshot(
         )
     queue_state = hold_disputed_candidates(space, queue_state, on_target)
     snapshot = _build_snapshot(space, merge_cache, queue_state, target_branch, on_target)
+
+    def build_without(left_out: Collection[str]) -> Snapshot:
+        tasks = {task: replace(queue_state.tasks[task], dropped=True) for task in left_out}
+        narrowed = replace(queue_state, tasks={**queue_state.tasks, **tasks})
+        return _build_snapshot(space, merge_cache, narrowed, target_branch, on_target)
+
+    merged = [queue_state.candidates[item] for item in snapshot.branch.candidates]
     from_forge = {task.id for task in queue_state.tasks.values() if task.is_from_forge}
-    if any(queue_state.candidates[item].task in from_forge for item in snapshot.branch.candidates):
-        from_forge &= {candidate.task for candidate in queue_state.candidates.values()}
-        tasks = {
-            task.id: replace(task, dropped=True) if task.id in from_forge else task
-            for task in queue_state.tasks.values()
-        }
-        local = _build_snapshot(
-            space, merge_cache, replace(queue_state, tasks=tasks), target_branch, on_target
-        )
-        snapshot = replace(snapshot, local=local)
+    from_forge &= {candidate.task for candidate in queue_state.candidates.values()}
+    if any(candidate.task in from_forge for candidate in merged):
+        snapshot = replace(snapshot, local=build_without(from_forge))
+    if in_doubt := snapshot.list_doubts():
+        snapshot = replace(snapshot, unattended=build_without(from_forge.union(in_doubt)))
     if not is_read_only:
-        refs.update_queue_refs(repository, snapshot.tip, snapshot.review_tips[-1])
-        _save_status_cache(space, snapshot)
+        tips = snapshot.tip, snapshot.review_tips[-1]
+        refs.update_queue_refs(repository, target_branch.selector, *tips)
+        _save_status_cache(space, snapshot, loaded.searched)
     return snapshot
 
 
@@ -182,60 +202,9 @@ def _build_snapshot(
     )
 
 
-def _list_recorded_landings(
-    space: LocalSpace, queue_state: QueueState, current_target: Target
-) -> list[tuple[str, str]]:
-    """Return the candidates that were squashed or merged on the forge, each with its commit."""
-    merged = sorted(
-        (item for item in queue_state.candidates.values() if item.merged_as is not None),
-        key=lambda item: (max(item.approved_at, item.merged_at), item.at),
-    )
-    return [
-        *list_landed_candidates(space.view.db, get_trusted_replicas(space.view.db, space.replica)),
-        *((item.id, item.merged_as or current_target.commit) for item in merged),
-    ]
-
-
-def _record_squashed_landings(
-    space: LocalSpace, merge_cache: MergeCache, current_target: Target
-) -> None:
-    """Record the candidates that reached the target without their trailers, as in a squash merge.
-
-    Prefixes of the branch are checked as a whole, because a single candidate may no longer be
-    recognizable after later ones changed the same lines.
-    """
-    previous = status_cache.load_status(space.store_dir)
-    if (
-        previous is None
-        or previous.onto != current_target.name
-        or previous.base == current_target.commit
-    ):
-        return
-    tips = previous.tips[len(previous.tips) - len(previous.results) :]  # the first may be a revert
-    for length in range(len(tips), 0, -1):
-        if not space.objects.is_object_readable(tips[length - 1]):
-            return
-        if (
-            merge_cache.create_memory_tree(current_target.commit).merge(
-                previous.base, tips[length - 1]
-            )
-            == ()
-        ):
-            git = commits.open_common_git(space.repository)
-            in_history = parse_landed_candidates(
-                [git.run_text("log", "--format=%B", f"{previous.base}..{current_target.commit}")]
-            )
-            unrecorded = [item for item in previous.results[:length] if item not in in_history]
-            if unrecorded:
-                body = ResultLanded(
-                    candidates=tuple(unrecorded[:LANDED_MAX]), commit=current_target.commit
-                )
-                space.append(Draft(body=body), _RECORDING_AGENT)
-            return
-
-
-def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
+def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[str, ...]) -> None:
     branch = snapshot.branch
+    notices = snapshot.list_notices()
     status = status_cache.CachedStatus(
         at_ms=space.runtime.now_ms(),
         onto=snapshot.target.name,
@@ -250,14 +219,17 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,
+        searched=searched,
+        is_stale=snapshot.target.is_stale,
         tasks={
             task: status_cache.CachedTask(
                 state=scheduled.state,
                 why=scheduled.reason,
                 result=scheduled.candidate,
                 waits_for=scheduled.waits_for,
+                notice=notices.get(task, ""),
             )
             for task, scheduled in snapshot.tasks.items()
         },
     )
-    status_cache.save_status(space.store_dir, status)
+    status_cache.save_status(space.store_dir, status, snapshot.target.selector)

@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
 
 _CACHE_FILE = "branch.json"
 
@@ -24,6 +24,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False):
     why: str = ""
     result: str | None = None
     waits_for: tuple[str, ...] = ()
+    notice: str = ""
+    """What a person must do before it can start or land."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):
@@ -49,6 +51,10 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """Whether all of them are invited workers."""
     flaky_tests: tuple[str, ...] = ()
     tasks: Mapping[str, CachedTask] = {}
+    searched: tuple[str, ...] | None = None
+    """The candidates that no commit up to `base` introduces. None from earlier versions."""
+    is_stale: bool = False
+    """Whether fetching the target had failed."""
 
 
 def select_races_outside_queue(
@@ -65,29 +71,36 @@ def select_races_outside_queue(
     )
 
 
-def save_status(store_dir: str, status: CachedStatus) -> None:
-    """Store `status` until the next refresh."""
-    write_cache_file(os.path.join(store_dir, _CACHE_FILE), msgspec.json.encode(status))
+def save_status(store_dir: str, status: CachedStatus, selector: str = "") -> None:
+    """Store `status` until the next refresh of the target with this `selector`."""
+    write_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), msgspec.json.encode(status))
 
 
-def mark_branch_landed(store_dir: str, tip: str) -> None:
-    """Record that the whole branch has landed on the target."""
-    previous = load_status(store_dir)
-    if previous is not None:
-        landed = previous.landed + len(previous.results)
-        updated = replace(previous, base=tip, tips=(), tested=True, results=(), landed=landed)
-        save_status(store_dir, updated)
+def load_status(store_dir: str, selector: str = "") -> CachedStatus | None:
+    """Return the cached status of a target, by default the primary one; None if there is none."""
+    return read_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), CachedStatus)
 
 
-def load_status(store_dir: str) -> CachedStatus | None:
-    """Return the cached status, or None if there is none."""
-    return read_cache_file(os.path.join(store_dir, _CACHE_FILE), CachedStatus)
+def list_statuses(store_dir: str) -> list[CachedStatus]:
+    """Return the cached statuses of all targets, newest first."""
+    statuses = (load_status(store_dir, name) for name in ("", *list_further_targets(store_dir)))
+    return sorted(filter(None, statuses), key=lambda status: -status.at_ms)
+
+
+def find_status(store_dir: str, onto: str) -> CachedStatus | None:
+    """Return the latest cached status of the branch `onto`, or None if there is none."""
+    return next((status for status in list_statuses(store_dir) if status.onto == onto), None)
+
+
+def load_tasks(store_dir: str) -> dict[str, CachedTask]:
+    """Return the state of each task in the last snapshot that it was part of."""
+    statuses = reversed(list_statuses(store_dir))
+    return {task: cached for status in statuses for task, cached in status.tasks.items()}
 
 
 def find_task(store_dir: str, task: str) -> CachedTask | None:
-    """Return the state of `task` in the last snapshot, or None if it was not part of one."""
-    status = load_status(store_dir)
-    return status.tasks.get(task) if status else None
+    """Return the state of `task` in the last snapshot that it was part of, if there is one."""
+    return load_tasks(store_dir).get(task)
 
 
 def read_change_token(store_dir: str) -> int:
@@ -100,7 +113,7 @@ def read_change_token(store_dir: str) -> int:
 
 def find_accepted_candidate(store_dir: str, task: str, *, landed: bool = False) -> str | None:
     """Return a finished task's candidate. If `landed` is set, return it only if it has landed."""
-    status = load_status(store_dir)
+    status = next((item for item in list_statuses(store_dir) if task in item.tasks), None)
     cached_task = status.tasks.get(task) if status else None
     if status is None or cached_task is None or cached_task.state != "done":
         return None

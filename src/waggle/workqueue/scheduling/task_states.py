@@ -6,10 +6,10 @@ from typing import cast
 
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
+from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.task_entries import TaskEdit
 from waggle.state.task_lists import read_task_states
 from waggle.state.tasks import read_task_fields
-from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
@@ -27,7 +27,9 @@ def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snap
     }
     for task, stored_state in read_task_states(db, own_tasks).items():
         scheduled = snapshot.tasks.get(task)
-        if scheduled is None or scheduled.state == "dropped":
+        if scheduled is None or "dropped" in {scheduled.state, stored_state}:
+            continue
+        if snapshot.queue.tasks[task].is_withheld:  # no agent should take it up again
             continue
         is_done = scheduled.state == "done"
         if is_done == (stored_state == "done"):

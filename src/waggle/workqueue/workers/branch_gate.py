@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
+from functools import cache, partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,10 +19,12 @@ from waggle.state.branch import (
     ResultBreaks,
     TreeCheck,
     TreeTestResult,
+    list_replicas_with_older_rules,
     read_latest_blame_by_candidate,
 )
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.verdict import format_failing
+from waggle.utils.clock import make_timestamp
 from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.bisection import Culprit, TreeToTest, find_next_bisect_step
@@ -30,6 +33,7 @@ from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION, QueueState
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.landing.landing import HookRejectedError, land_commits
+from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background
 from waggle.workqueue.workers.tree_claims import TreeClaims
@@ -37,6 +41,8 @@ from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
 RETRY_DELAY_S = 30.0
 """The delay before a retry when the tests could not run."""
+LANDING_DELAY_S_MAX = 960.0
+"""Each try at landing is logged, so that delay doubles after each failure, up to this."""
 BATCH_MAX = 6
 """At most this many candidates wait to be tested together."""
 UNBATCHED_RUNS = 4
@@ -108,6 +114,9 @@ class BranchTester:
         self._last_refusal = "", ""
         """The last tip that could not land, and the reason."""
         self._retry_landing_ms = 0
+        self._landing_delay_s = RETRY_DELAY_S
+        self._started_at = make_timestamp(space.runtime.now_ms())
+        self._warn_once = cache(partial(notify, "warning"))
         self._context = context
         self._notify = notify
         self._wakeup = wakeup
@@ -124,7 +133,13 @@ class BranchTester:
     def get_landing_refusal(self, snapshot: Snapshot) -> str | None:
         """Return why the branch's current tip could not land, or None if that has not failed."""
         tip, reason = self._last_refusal
-        return reason if snapshot.branch.commits and snapshot.tip == tip else None
+        landable = snapshot.for_unattended_landing()
+        if landable.branch.commits and landable.tip == tip:
+            return reason
+        for task, doubt in snapshot.list_doubts().items():
+            if reason or doubt.started_at < self._started_at:  # or else it may be under way
+                return f"task {shorten_id(task)}: {snapshot.list_notices()[task]}"
+        return None
 
     async def update_baseline(self, snapshot: Snapshot) -> None:
         """Run the baseline tests on a new target. Raise `environment` if they cannot run."""
@@ -140,7 +155,9 @@ class BranchTester:
             (previous.tree, previous.ran, previous.failing)
             for previous in self._read_local_checks(snapshot)
         }
-        if self.tests.branch_commands and (check.tree, check.ran, check.failing) not in recorded:
+        is_new = (check.tree, check.ran, check.failing) not in recorded
+        was_upgraded = self.space.replica in list_replicas_with_older_rules(self.space.view.db, 0)
+        if was_upgraded or (self.tests.branch_commands and is_new):
             self.space.append(Draft(body=check), self.by)
             self._wakeup.set()
         for warning in self.tests.list_baseline_warnings():
@@ -160,9 +177,13 @@ class BranchTester:
                 return
             self.active_job.result()
             self.active_job = None
+            if self._wakeup.is_set():  # `snapshot` may predate the job's outcome
+                return
         if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
-        elif environ is None or not self._advance_landing(snapshot.for_landing(), environ):
+        elif environ is None or not self._advance_landing(
+            snapshot.for_unattended_landing(), environ
+        ):
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
 
     def _advance_landing(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
@@ -171,7 +192,10 @@ class BranchTester:
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
             reason = "the local tasks' changes fail the tests without the open pull requests"
-            self._report_cannot_land(snapshot, f"{reason}; they land once those are merged")
+            reason += "; they land once those are merged"
+            if snapshot.queue.in_doubt:
+                reason = "the tests fail without the changes that wait for `waggle land`"
+            self._report_cannot_land(snapshot, reason)
             return False
         self.active_job = asyncio.create_task(
             self._land_branch(snapshot, environ)
@@ -335,10 +359,18 @@ class BranchTester:
 
     async def _land_branch(self, snapshot: Snapshot, environ: Mapping[str, str]) -> None:
         runner = self.tests.runner
+        mover = TargetMover(
+            target=snapshot.target,
+            candidates=snapshot.branch.candidates,
+            open_space=self._context.open_space,
+            send_log=self._context.send,
+            warn=self._warn_once,
+            is_unattended=True,
+        )
         try:
             await land_commits(
                 self.tests.test_env,
-                snapshot.target,
+                mover,
                 snapshot.tip,
                 environ,
                 runner.directory,
@@ -354,8 +386,10 @@ class BranchTester:
                 self._wakeup.set()
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
-            self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
+            self._retry_landing_ms = self.space.runtime.now_ms() + int(self._landing_delay_s * 1000)
+            self._landing_delay_s = min(2 * self._landing_delay_s, LANDING_DELAY_S_MAX)
             return
+        self._landing_delay_s = RETRY_DELAY_S
         self.landed += snapshot.branch.candidates
         candidates = format_count(len(snapshot.branch.candidates), "candidate")
         remote, name = snapshot.target.remote, snapshot.target.name

@@ -37,11 +37,11 @@ from waggle.state.tasks import Task
 from waggle.sync.trial_push import try_push
 from waggle.testrunner.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdict import Evidence
-from waggle.workqueue.integration.branch import DEFAULT_IDENTITY
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output
-from waggle.workqueue.integration.model import NEWER_GATE, NEWER_RANKING, AttemptPlan
+from waggle.workqueue.integration.model import NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, AttemptPlan
+from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.worktree import commits
@@ -88,6 +88,8 @@ class Delivery:
         self.plan = plan
         self.base = run.base or plan.base
         self._is_from_forge = is_forge_task(self.space.refresh_view(), task.id)
+        targets = {*load_targets(self.space).by_task.values()}
+        self._has_several_targets = bool(task.body.onto) or len(targets) > 1
         self.verdict: Verdict | None = None
         """Set once the candidate is published."""
 
@@ -252,7 +254,6 @@ class Delivery:
             on=self.plan.based_on,
             passed=_may_land(verdict),
             rivals=self.plan.is_race,
-            person=await asyncio.to_thread(self._read_git_identity),
             review=await asyncio.to_thread(self._explain_required_approval, gate_result, commit)
             or None,
             verdict=replace(verdict, counted_with=self.context.tests.digest),
@@ -269,6 +270,8 @@ class Delivery:
             return reason
         if self._is_from_forge and (reason := explain_ci_change(file.path for file in changed)):
             return reason
+        if self._has_several_targets:
+            return NEWER_TARGETS
         if self.plan.is_race:
             return NEWER_RANKING
         change, environments = gate_result.evidence.change, self.context.tests.runner.environments
@@ -279,18 +282,6 @@ class Delivery:
             or environments.compute_key(self.base) != environments.compute_key(commit)
         )
         return NEWER_GATE if is_beyond_old_gate else ""
-
-    def _read_git_identity(self) -> str:
-        """Return the user's git identity as `Name <address>`."""
-        git = commits.open_common_git(self.space.repository)
-        name, email = (
-            git.run_text("config", key, ok_statuses=(0, 1))
-            .replace("<", "")
-            .replace(">", "")
-            .strip()
-            for key in ("user.name", "user.email")
-        )
-        return f"{name or email} <{email}>"[:1024] if name or email else DEFAULT_IDENTITY
 
     def _record_test_runs(self, candidate: str, judgement: Judgement) -> None:
         key, verdict = f"work/check/{candidate[:16]}", judgement.verdict

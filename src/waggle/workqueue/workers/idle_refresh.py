@@ -20,6 +20,7 @@ from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.view.accepted_vector import join_accepted_head_ids
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration import refs, target
+from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -60,7 +61,8 @@ def refresh_unless_current(
         tips_by_ref = last.tips_by_ref
     else:
         snapshot = refresh()
-        tips_by_ref = {refs.NEXT_REF: snapshot.tip, refs.REVIEW_REF: snapshot.review_tips[-1]}
+        tips = snapshot.tip, snapshot.review_tips[-1]
+        tips_by_ref = dict(zip(refs.list_queue_refs(""), tips, strict=True))
     token = status_cache.read_change_token(store_dir)
     last = _LastRefresh(inputs_hash=inputs_hash, status_token=token, tips_by_ref=tips_by_ref)
     write_cache_file(path, msgspec.json.encode(last))
@@ -74,7 +76,7 @@ def _hash_inputs(space: LocalSpace) -> str:
         space.view.version,
         join_accepted_head_ids(db),
         sorted(get_trusted_replicas(db, space.replica)),
-        target.load_settings(space.store_dir),
+        load_settings(space.store_dir),
     )
     return blake2b(msgspec.json.encode(inputs), digest_size=32).hexdigest()
 
@@ -82,7 +84,7 @@ def _hash_inputs(space: LocalSpace) -> str:
 def _is_settled(status: status_cache.CachedStatus) -> bool:
     """Return whether neither an expiring claim nor newly fetched objects can change `status`."""
     has_claim = any(task.state == "running" for task in status.tasks.values())
-    return not (has_claim or status.unfit or status.stuck)
+    return not (has_claim or status.unfit or status.stuck or status.is_stale)
 
 
 def _is_target_unchanged(
@@ -92,7 +94,7 @@ def _is_target_unchanged(
     warn: Callable[[str], None],
 ) -> bool:
     """Fetch the target, and return whether it is still the one in `status`."""
-    settings = target.load_settings(space.store_dir)
+    settings = load_settings(space.store_dir)
     onto = target.fetch_target_branch(
         space.repository, settings.onto if settings else "", environ, expected=status.base
     )

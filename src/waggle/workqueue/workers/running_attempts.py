@@ -165,9 +165,9 @@ def explain_obsolete_attempt(
     snapshot: Snapshot, plan: AttemptPlan, authors: Collection[str], replica: str
 ) -> str:
     """Return why the agents `authors` on the device `replica` should stop, or "" to go on."""
-    scheduled = snapshot.tasks[plan.task]
-    if scheduled.state == "dropped":
-        return "the task was dropped or removed"
+    scheduled = snapshot.tasks.get(plan.task)
+    if scheduled is None or scheduled.state == "dropped":
+        return "the task was dropped or removed" if scheduled else "the task is for another branch"
     if not plan.agent:
         return ""
     if plan.revises:

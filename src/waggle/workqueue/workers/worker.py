@@ -14,7 +14,9 @@ from itertools import islice
 
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
+from waggle.space import Draft
 from waggle.state import claims
+from waggle.state.targets import TargetAssign
 from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import format_local_time, shorten_id
@@ -149,7 +151,7 @@ class Worker:
             snapshot=snapshot,
             started=self.started,
             landed=tuple(self.branch_tester.landed),
-            not_landed=self.branch_tester.get_landing_refusal(snapshot.for_landing()),
+            not_landed=self.branch_tester.get_landing_refusal(snapshot),
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             is_pushed=is_pushed,
         )
@@ -323,7 +325,7 @@ class Worker:
     def _is_branch_settled(self, snapshot: Snapshot) -> bool:
         """Return whether no test or landing of the branches is left to do."""
         may_land = self.branch_tester.has_landable_commits(snapshot)
-        may_land_now = self.branch_tester.has_landable_commits(snapshot.for_landing())
+        may_land_now = self.branch_tester.has_landable_commits(snapshot.for_unattended_landing())
         if self.options.land and may_land_now and not snapshot.branch.blocked_reason:
             return False
         if snapshot.branch.blocked_reason or not self.options.tests:
@@ -506,6 +508,9 @@ class Worker:
             return snapshot
         self._spread = 1
         self._taken.add(task.id)
+        if not snapshot.queue.tasks[task.id].onto:
+            body = TargetAssign(task=task.id, onto=snapshot.target.name)
+            space.append(Draft(body=body), self.attempts.by)
         if (remote := snapshot.target.remote) and not joined_attempt:
             earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
             for attempt in checkpoint_sync.list_interrupted_attempts(earlier):

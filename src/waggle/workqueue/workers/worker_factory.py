@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import time
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ from waggle.space import LocalSpace
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.local_time import find_last_time
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.integration.target import WorkSettings
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
@@ -55,6 +55,8 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     agents_review: bool
     """Whether the worker's own agents may review candidates."""
     session: str | None
+    has_default_target: bool = False
+    """Whether the user left the choice of the target to waggle."""
 
 
 class WorkerFactory:
@@ -95,6 +97,11 @@ class WorkerFactory:
     def get_policy(self) -> WorkPolicy:
         """Return the policy of the latest configuration, with the user's options."""
         return self._effective_policy
+
+    def claim_primary_target(self, environ: Mapping[str, str]) -> None:
+        """Make later commands use this worker's target, unless another queue has that place."""
+        onto, is_default = self._arguments.settings.onto, self._arguments.has_default_target
+        saved_settings.claim_primary_target(self._space, onto, environ, is_default=is_default)
 
     async def reload_config(self, target_commit: str) -> WorkerConfig | None:
         """Return the configuration for a new target commit, or None if its policy is unchanged.

@@ -12,9 +12,9 @@ from waggle.agents.events import EventName
 from waggle.errors import BusyError, WaggleError
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
+from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.utils.sqlite import hold_lock
 from waggle.workqueue.integration.branch_tests import QueueTests
-from waggle.workqueue.integration.model import WORKER_NAME_PREFIX
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.task_runner import AttemptContext
 

@@ -25,7 +25,7 @@ from waggle.utils.ids import compute_next_hash
 from waggle.utils.sqlite import open_connection
 from waggle.utils.text import format_count
 from waggle.view.view import VIEW_DIR, get_folded_seq_and_faulty_count
-from waggle.workqueue.integration import target
+from waggle.workqueue.integration.work_settings import load_settings
 
 
 def check_format(device: DeviceState) -> Diagnoses:
@@ -50,7 +50,7 @@ def check_store(device: DeviceState) -> Diagnoses:
 
 def check_config(device: DeviceState) -> Diagnoses:
     """The settings are valid."""
-    target.load_settings(device.store_dir)  # raises an error if the queue's are damaged
+    load_settings(device.store_dir)  # raises an error if the queue's are damaged
     unknown = config.load_config(device.store_dir).unknown
     if unknown:
         hint = "Check the spelling. The settings may also belong to a newer version of waggle."

@@ -1,4 +1,8 @@
-"""Hold an invited worker's candidates for review by what they change, not by what it reports."""
+"""The one rule for what may land without a person, which races, queues and forges all apply.
+
+It judges a candidate by what it changes and by the target's current settings, whatever the device
+that made it reported.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +15,15 @@ from msgspec.structs import replace
 from waggle.errors import InvalidError, WaggleError
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
+from waggle.ranking.verdicts import format_verdict
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
 
 
-class ReviewRules:
-    """The paths whose changes need a review before they land on the commit `onto`."""
+class LandingRules:
+    """What a candidate must satisfy to land on the commit `onto`."""
 
     def __init__(self, repository: Repository, queue_state: QueueState, onto: str) -> None:
         self._repository = repository
@@ -34,12 +39,22 @@ class ReviewRules:
 
     def explain_required_review(self, candidate: QueuedCandidate, paths: Collection[str]) -> str:
         """Return why `candidate` needs a review if it changes `paths`, or "" if it needs none."""
+        task = self._tasks.get(candidate.task)
+        if candidate.review:
+            return candidate.review
+        if candidate.verdict is not None and not candidate.verdict.is_accepted:
+            return format_verdict(candidate.verdict)
+        if task is not None and task.requires_review:
+            return "the task requires approval"
+        if candidate.published_change and not candidate.is_from_invited:
+            # What people push to a pull request is reviewed on the forge.
+            paths = MergeCache(self._repository).get_changed_paths(*candidate.published_change)
         if self._policy is None:
             return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
-        task, paths = self._tasks.get(candidate.task), sorted(paths)
-        is_from_forge = task is not None and task.is_from_forge
-        reason = self._policy.explain_required_review(paths)
-        return reason or (explain_ci_change(paths) if is_from_forge else "")
+        reason = self._policy.explain_required_review(sorted(paths))
+        if not reason and task is not None and task.is_from_forge:
+            return explain_ci_change(sorted(paths))
+        return reason
 
 
 def build_checked_branches(
@@ -50,14 +65,15 @@ def build_checked_branches(
     history: Sequence[str],
 ) -> tuple[QueueState, Branch, Branch]:
     """Do what `build_branches` does, and also return the queue with the reviews that it lacked."""
-    rules, landed = ReviewRules(repository, queue_state, onto), frozenset(history)
+    rules, landed = LandingRules(repository, queue_state, onto), frozenset(history)
     unchecked = {
         item.id: item
         for item in queue_state.candidates.values()
-        if item.is_from_invited
-        and item.is_eligible_for_branch
+        if item.is_eligible_for_branch
         and not item.review
         and item.id not in landed
+        and (task := queue_state.tasks.get(item.task))
+        and not (task.dropped or task.is_withheld)
     }
     merge_cache.prefetch_diffs([(item.base, item.commit) for item in unchecked.values()])
     changed: dict[str, Collection[str]] = {}
@@ -82,7 +98,7 @@ def build_checked_branches(
 
 
 def _add_reviews(
-    queue_state: QueueState, rules: ReviewRules, changed: Mapping[str, Collection[str]]
+    queue_state: QueueState, rules: LandingRules, changed: Mapping[str, Collection[str]]
 ) -> QueueState:
     """Hold the candidates whose `changed` paths need a review. Return `queue_state` if none do."""
     held = {

@@ -1,0 +1,58 @@
+"""The `--onto` and `--base` options of tasks."""
+
+from __future__ import annotations
+
+from waggle.commands.context import Context
+from waggle.errors import NotFoundError, WaggleError
+from waggle.state.targets import TargetMove
+from waggle.store.identity import is_race_agent
+from waggle.utils.text import shorten_id
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.task_targets import format_onto_option, map_tasks_to_landings
+from waggle.worktree.commits import open_common_git
+
+
+def resolve_target(context: Context, onto: str) -> target.Target:
+    """Fetch the branch that `--onto` names. Raise `not_found`, or `not_allowed` for an agent."""
+    if is_race_agent(context.environ):
+        raise WaggleError(
+            "not_allowed",
+            "a running agent cannot choose the branch of a task; nothing was changed",
+            "Omit --onto. A task that you add is for the same branch as yours.",
+        )
+    try:
+        return target.fetch_target_branch(context.repository, onto, context.environ)
+    except NotFoundError as error:
+        raise WaggleError(
+            "not_found",
+            f"there is no branch {onto!r}; nothing was changed",
+            "Pass one that `git branch --all` lists, or create and push it first.",
+        ) from error
+
+
+def find_named_branch(context: Context, revision: str) -> tuple[str, str]:
+    """Return the target that `revision` names or "", and a revision that git can resolve.
+
+    If the repository has a remote, only that remote's branches count.
+    """
+    git = open_common_git(context.repository)
+    remote = target.choose_remote(git)
+    prefix = f"refs/remotes/{remote}/" if remote else "refs/heads/"
+    name = revision.removeprefix("refs/heads/").removeprefix(prefix).removeprefix(f"{remote}/")
+    branches = git.run_text("for-each-ref", "--format=%(refname)", prefix).split()
+    if name == "HEAD" or prefix + name not in branches:
+        return "", revision
+    return name, revision if git.find_commit(revision) else prefix + name
+
+
+def build_move(context: Context, task: str, onto: str) -> TargetMove:
+    """Return the entry that moves `task` to `onto`. Raise `invalid` if it has landed elsewhere."""
+    name = resolve_target(context, onto).name
+    landed_on = map_tasks_to_landings(context.space).get(task)
+    if landed_on and name not in landed_on:
+        raise WaggleError(
+            "invalid",
+            f"task {shorten_id(task)} was not moved: the log records a landing on {min(landed_on)}",
+            f"Add a new task with `waggle task add TITLE{format_onto_option(name)}`.",
+        )
+    return TargetMove(task=task, onto=name)

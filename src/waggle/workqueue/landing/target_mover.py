@@ -1,0 +1,89 @@
+"""Move a target between two entries of the log: the intent, and the outcome.
+
+If the process dies in between and the target lacks the change, nobody can tell whether it never
+arrived or was removed. The intent then keeps workers from landing it again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import (
+    RECORDING_AGENT,
+    LandingEntry,
+    LandingRefused,
+    LandingStarted,
+    ResultLanded,
+    split_candidates,
+)
+from waggle.workqueue.integration.remote_branches import fetch_branch
+from waggle.workqueue.integration.target import Target, move_target
+from waggle.worktree import lfs
+
+_REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})
+"""The errors after which the target is known not to have moved."""
+
+
+class TargetMover(Struct, frozen=True, kw_only=True):
+    """One landing of some candidates."""
+
+    target: Target
+    candidates: Sequence[str]
+    open_space: Callable[[], LocalSpace]
+    send_log: Callable[[], bool]
+    """Pushes this device's log, and returns whether every remote has it."""
+    warn: Callable[[str], None]
+    is_unattended: bool = False
+    """Whether no person asked for it, so that it must wait while the log cannot be sent."""
+
+    def move_and_record(self, commit: str, environ: Mapping[str, str]) -> None:
+        """Move the target to `commit`, after its Git LFS content. Raise as `move_target` does."""
+        target = self.target
+        with self.open_space() as space:
+            if target.remote:
+                lfs.push_content_of_commits(
+                    space.repository, target.remote, target.commit, commit, environ
+                )
+            self._record_intent(space, commit, environ)
+            try:
+                move_target(space.repository, target, commit, environ)
+            except WaggleError as error:
+                if error.code in _REFUSAL_CODES:
+                    self._record_and_send(space, LandingRefused, commit)
+                raise
+            self._record_and_send(space, ResultLanded, commit)
+
+    def _record_intent(self, space: LocalSpace, commit: str, environ: Mapping[str, str]) -> None:
+        target = self.target
+        if self.is_unattended and target.remote and target.is_stale:
+            # A push to a remote that does not answer would only leave the landing in doubt.
+            outcome = fetch_branch(space.repository, target.remote, target.name, environ)
+            if outcome != "fetched":
+                raise WaggleError(
+                    "unreachable",
+                    f"nothing landed: {target.name} could not be fetched from {target.remote}",
+                    f"`git fetch {target.remote}` shows why. Once it works, land again.",
+                )
+        if self._record_and_send(space, LandingStarted, commit):
+            return
+        if not self.is_unattended:
+            self.warn("the log was not sent, so other devices lack the record of this landing")
+        elif not self.send_log():  # the worker's own sync may have been in the way
+            self._record_and_send(space, LandingRefused, commit)
+            raise WaggleError(
+                "unreachable",
+                "nothing landed: the log, which records each landing first, could not be sent",
+                "`waggle sync` shows why. `waggle land` lands even without sending it.",
+            )
+
+    def _record_and_send(self, space: LocalSpace, kind: type[LandingEntry], commit: str) -> bool:
+        """Append a step of this landing. Return False if a remote should have it and does not."""
+        is_local = self.target.remote is None
+        for batch in split_candidates(self.candidates):
+            body = kind(candidates=batch, commit=commit, onto=self.target.name, local=is_local)
+            space.append(Draft(body=body), RECORDING_AGENT)
+        return is_local or self.send_log()

@@ -1,0 +1,217 @@
+"""Narrow the queue to one target, and withhold the tasks that only a person may put into it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache, partial
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import NotFoundError
+from waggle.git.locate import Repository
+from waggle.log.entry import Body
+from waggle.merge.tree_merge import MergeCache
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import RECORDING_AGENT, LandingRecord
+from waggle.utils.text import shorten_id
+from waggle.workqueue.integration import refs, target_discovery
+from waggle.workqueue.integration.history import History, read_history
+from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.integration.model import LandingDoubt, QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.integration.target import Target, fetch_target_branch, find_default_branch
+from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
+from waggle.workqueue.scheduling import landings
+from waggle.workqueue.scheduling.landings import TargetLandings
+from waggle.worktree.commits import open_common_git
+
+_NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
+_UNREADABLE_REASON = "git could not read all of the commits that may contain it"
+
+
+class TargetQueue(Struct, frozen=True, kw_only=True):
+    """The queue as it applies to one target."""
+
+    queue: QueueState
+    target: Target
+    on_target: list[str]
+    """The candidates of its tasks that it contains, oldest first."""
+    searched: tuple[str, ...]
+    """The candidates whose change none of its commits introduces."""
+
+
+class TargetQueueLoader(Struct, frozen=True):
+    """Reads the log and a target, and records what the target shows that the log lacks."""
+
+    space: LocalSpace
+    merge_cache: MergeCache
+    environ: Mapping[str, str]
+    is_read_only: bool
+
+    def load_queue(self, onto: str, tests: Sequence[str]) -> TargetQueue:
+        """Return the queue of the branch `onto`, whose test commands are `tests`."""
+        space = self.space
+        if not self.is_read_only:
+            landings.record_earlier_landings(space)
+        queue = load_queue_state(space, tests)
+        target, history, observed = self._observe_branch(queue, onto)
+        by_task = observed.targets | self._derive_missing_targets(queue, target, observed.targets)
+        tasks = _place_tasks(space, queue, target, by_task)
+        on_target = []
+        absent = set[str]()
+        in_doubt = dict.fromkeys(observed.unreadable, LandingDoubt(_UNREADABLE_REASON))
+        for item, landing in observed.by_candidate.items():
+            task = tasks.get(queue.candidates[item].task)
+            if task is not None and task.is_for_other_target:
+                if landing.state == "present":  # so that its dependents here can start
+                    tasks[task.id] = replace(task, done_manually=True)
+            elif landing.state == "present":
+                on_target.append(item)
+            elif task is not None and landing.record is not None:
+                candidate = queue.candidates[item]
+                if landing.state == "in_doubt":
+                    if not candidate.rejected:
+                        in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, landing.record.at)
+                    continue
+                absent.add(item)
+                if not candidate.rejected:
+                    tasks[task.id] = self._withhold_absent(task, item, landing.record, target)
+        named_order = {item: index for index, item in enumerate(history.landed_at)}
+        on_target.sort(
+            key=lambda item: (observed.by_candidate[item].position, named_order.get(item, 0))
+        )
+        return TargetQueue(
+            queue=replace(queue, tasks=tasks, absent=frozenset(absent), in_doubt=in_doubt),
+            target=target,
+            on_target=on_target,
+            searched=observed.searched,
+        )
+
+    def _observe_branch(
+        self, queue: QueueState, onto: str
+    ) -> tuple[Target, History, TargetLandings]:
+        space, repository = self.space, self.space.repository
+        # The log is read before the fetch. A recorded commit that the target lacks has therefore
+        # been removed from it, and is not merely on its way.
+        records = landings.load_landing_records(space, queue)
+        target = fetch_target_branch(repository, onto, self.environ)
+        targets = load_targets(space)
+        if targets.by_task and self._record(
+            target_discovery.observe_target(repository, target, targets, self.environ)
+        ):
+            targets = load_targets(space)
+        history = read_history(repository, target, queue, self.environ)
+        observed = landings.observe_landings(
+            space, self.merge_cache, queue, records, targets, target, history
+        )
+        self._record(observed.unrecorded)
+        return target, history, observed
+
+    def _derive_missing_targets(
+        self, queue: QueueState, target: Target, known: Mapping[str, str]
+    ) -> dict[str, str]:
+        """Return the targets of the tasks that could land although they are not in `known`."""
+        repository = self.space.repository
+        candidates = _list_candidates_without_target(queue, known)
+        if not candidates:
+            return {}
+        derived = dict.fromkeys((candidate.task for candidate in candidates), "")
+        if find_default_branch(repository, target.remote) != target.name:
+            with suppress(NotFoundError):  # most of an older store's work has landed there
+                _, _, on_default = self._observe_branch(queue, "")
+                derived |= {task: on_default.targets.get(task, "") for task in derived}
+        candidates = [candidate for candidate in candidates if not derived[candidate.task]]
+        entries = target_discovery.derive_targets(
+            self.space, target, queue, candidates, self.environ
+        )
+        if not target.is_stale:
+            self._record(entries)
+        return derived | {entry.task: entry.onto for entry in entries}
+
+    def _withhold_absent(
+        self, task: QueuedTask, candidate: str, record: LandingRecord, target: Target
+    ) -> QueuedTask:
+        """Return `task` as it waits for its landed `candidate`, which `target` lacks."""
+        name = shorten_id(candidate)
+        offer = f"`waggle approve {name}` approves it to land again"
+        is_own_branch = target.remote is None and record.replica == self.space.replica
+        if record.is_local and not is_own_branch:
+            reason = f"{name} landed on a local {target.name} and has not arrived here; {offer}"
+            return _withhold(task, reason, needs_person=False)
+        if target.is_stale:
+            reason = f"{name} has landed, but {target.name} could not be fetched"
+            return _withhold(task, reason, needs_person=False)
+        return _withhold(
+            task,
+            f"{name} landed, but {target.name} no longer has its commit or its change. {offer}; "
+            f"`waggle task remove {shorten_id(task.id)}` dismisses this",
+        )
+
+    def _record(self, bodies: Iterable[Body]) -> bool:
+        """Append `bodies` unless this is read-only, and return whether anything was appended."""
+        drafts = [Draft(body=body) for body in bodies]
+        if not drafts or self.is_read_only:
+            return False
+        self.space.append_all(drafts, RECORDING_AGENT)
+        return True
+
+
+def _list_candidates_without_target(
+    queue: QueueState, known: Mapping[str, str]
+) -> list[QueuedCandidate]:
+    return [
+        candidate
+        for candidate in queue.candidates.values()
+        if candidate.task not in known and (candidate.is_acceptable or candidate.awaits_choice)
+        if candidate.task in queue.tasks and not queue.tasks[candidate.task].dropped
+    ]
+
+
+def _place_tasks(
+    space: LocalSpace, queue: QueueState, target: Target, by_task: Mapping[str, str]
+) -> dict[str, QueuedTask]:
+    """Return the tasks of `queue` with their targets, and withheld if `target` cannot take them."""
+    cleared = load_targets(space).moved | {attempt.task for attempt in queue.attempts}
+    cleared.update(item.task for item in queue.candidates.values() if item.approved)
+    can_honor = cache(partial(_can_honor_base, space.repository, target))
+    tasks = {}
+    for task in queue.tasks.values():
+        onto = by_task.get(task.id)
+        tasks[task.id] = placed = replace(task, onto=onto or "")
+        if onto and onto != target.name:
+            tasks[task.id] = replace(placed, is_for_other_target=True, is_withheld=True)
+            continue
+        if onto == "":
+            reason = "nothing shows which branch its candidate was made for"
+        elif task.id in cleared or task.dropped or task.done_manually:
+            continue
+        elif task.parent in queue.tasks and queue.tasks[task.parent].parent:
+            reason = "an agent added it while working on a task that an agent had added"
+        elif task.pinned_base and not can_honor(task.pinned_base, is_named=bool(onto)):
+            reason = f"its base is {task.pinned_base[:12]}, but the queue builds on {target.name}"
+        else:
+            continue
+        command = f"waggle task edit {shorten_id(task.id)}{format_onto_option(target.name)}"
+        advice = f"To queue it for {target.name}, run `{command}`"
+        tasks[task.id] = _withhold(placed, f"{reason}. {advice}")
+    return tasks
+
+
+def _can_honor_base(repository: Repository, target: Target, base: str, *, is_named: bool) -> bool:
+    """Return whether starting from `target` is what the author of a task with `base` asked for.
+
+    Unless the task `is_named` for that branch, only the queue may have added commits since.
+    """
+    git = open_common_git(repository)
+    if not git.is_ancestor(base, target.commit):
+        return False
+    return is_named or git.is_ancestor(
+        refs.find_latest_non_queue_commit(repository, target.commit), base
+    )
+
+
+def _withhold(task: QueuedTask, reason: str, *, needs_person: bool = True) -> QueuedTask:
+    return replace(
+        task, is_withheld=True, hold=reason, needs_person=needs_person, done_manually=False
+    )
