@@ -45,6 +45,16 @@ class LegacyStore:
         return self.run(*args, "--json", status=status).object
 
 
+def unpack_store(archive: Path, root: Path) -> None:
+    """Unpack `archive` so that its clone, `one`, is the device that wrote it."""
+    with tarfile.open(archive) as packed:
+        packed.extractall(root, filter="data")
+    for path in root.rglob("*"):
+        if path.is_file() and ROOT_PLACEHOLDER in (data := path.read_bytes()):
+            path.write_bytes(data.replace(ROOT_PLACEHOLDER, bytes(root)))
+    rebind_key_to_journal(str(root / "one" / ".git" / "waggle"))
+
+
 @pytest.fixture(params=STORES, ids=lambda path: path.name.partition(".")[0])
 def store(
     request: pytest.FixtureRequest,
@@ -52,12 +62,7 @@ def store(
     monkeypatch: pytest.MonkeyPatch,
     capfd: pytest.CaptureFixture[str],
 ) -> LegacyStore:
-    with tarfile.open(request.param) as packed:
-        packed.extractall(tmp_path, filter="data")
-    for path in tmp_path.rglob("*"):
-        if path.is_file() and ROOT_PLACEHOLDER in (data := path.read_bytes()):
-            path.write_bytes(data.replace(ROOT_PLACEHOLDER, bytes(tmp_path)))
-    rebind_key_to_journal(str(tmp_path / "one" / ".git" / "waggle"))
+    unpack_store(request.param, tmp_path)
     monkeypatch.chdir(tmp_path / "one")
     monkeypatch.setenv("WAGGLE_WORKTREES", str(tmp_path / "worktrees"))
     return LegacyStore(capfd)

@@ -1,0 +1,86 @@
+"""Races, workers and `land` obey the same rules, and a person's word beats a worker's."""
+
+import pytest
+from tests.support.queue.team import RELEASE
+
+from waggle.errors import EXIT_FAILED
+
+SETTINGS = 'tests = ["true"]\nplaceholder_tests = true\n'
+
+
+def race(team, *args):
+    return team.waggle("race", *args, "--agent", team.agent, "--land", "--json")
+
+
+@pytest.mark.parametrize(
+    ("task", "reason"),
+    [
+        (["guarded"], "it changes guarded.txt"),
+        (["tidy: open('.waggle.toml', 'a').write('# tidy')"], "it changes .waggle.toml"),
+        (["plain", "--review"], "the task requires approval"),
+        (["plain", "--onto", RELEASE], f"the task is for {RELEASE}"),
+    ],
+)
+def test_a_race_does_not_land_what_the_queue_would_hold(team, task, reason):
+    before = team.commit({".waggle.toml": f'{SETTINGS}review = ["guarded.txt"]\n'})
+    ran = race(team, "--task", team.add_task(*task))
+    assert (ran.status, team.git("rev-parse", "main")) == (EXIT_FAILED, before)
+    assert reason in ran.result["not_landed"]
+    team.follow_advice(ran.result["not_landed"], -1)
+
+
+def test_a_race_lands_as_the_user_and_names_the_settings_that_it_ignores(team):
+    team.commit({".waggle.toml": f'{SETTINGS}agents = ["claude"]\n[budget]\ntask = 1\n'})
+    team.git("config", "user.email", "ann@example.org")
+    ran = race(team, "first")
+    assert team.git("log", "-1", "--format=%s %ae") == "first ann@example.org"
+    assert all(f"does not apply `{name}`" in ran.out for name in ("agents", "budget"))
+    assert team.json("next")["notices"] == [], "it is not lost, only unpushed"
+
+
+def test_a_review_rule_applies_to_candidates_that_were_accepted_before_it(team):
+    task = team.add_task("guarded")
+    team.work()
+    team.commit({".waggle.toml": f'{SETTINGS}review = ["guarded.txt"]\n'})
+    team.git("push", "-q")
+    assert (team.json("land")["awaiting_review"], team.list_changes()) == (1, set())
+    team.json("approve", task)
+    team.json("land")
+    assert team.list_changes() == {"guarded"}
+
+
+@pytest.mark.parametrize("has_seen_worker", [False, True])
+def test_a_workers_bookkeeping_does_not_compete_with_a_person(team, has_seen_worker):
+    other = team.add_device()
+    removed, dropped = team.add_task("removed"), team.add_task("dropped")
+    team.json("sync")
+    if has_seen_worker:
+        team.work(cwd=other)
+        team.json("sync")
+    team.json("task", "remove", removed)
+    team.json("task", "edit", dropped, "--state", "dropped")
+    team.work(cwd=other)
+    assert team.count_marks("removed") == team.count_marks("dropped") == 1
+    assert team.json("land")["results"] == []
+    assert team.json("status")["tasks"]["conflicts"] == 0
+
+
+def test_the_follow_up_of_a_follow_up_waits_for_a_person(team):
+    add_next = 'os.system(\'waggle task add "x$(echo "$WAGGLE_PROMPT" | head -1)"\')'
+    team.add_task(f"x: {add_next}")
+    assert team.work()["started"] == 2
+    assert team.work("--onto", RELEASE)["branch"]["tasks"] == [], "it is for its parent's target"
+    (notice,) = team.read_notices().values()
+    team.follow_advice(notice)
+    assert team.work()["started"] == 1
+
+
+def test_every_push_of_a_branch_says_that_it_skips_the_pre_push_hook(team):
+    team.write({".git/hooks/pre-push": "#!/bin/sh\nexit 1\n"})
+    (team.repo_root / ".git/hooks/pre-push").chmod(0o755)
+    team.add_task("first")
+    outcomes = [team.waggle("work", "--agent", team.agent, "--land")]
+    team.add_task("second")
+    team.work()
+    outcomes += [team.waggle("land", "--as", "topic"), team.waggle("land", "--json")]
+    assert all("pre-push hook is skipped" in ran.out + ran.err for ran in outcomes), outcomes
