@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
@@ -162,6 +162,13 @@ class LocalSpace:
             self.objects.git, requested, settings.prefix, cwd, defaults=settings.remotes
         )
 
+    def list_log_remotes(self) -> list[Remote]:
+        """Return the log's remotes, if it has any. Unlanded work may go nowhere else."""
+        try:
+            return self.resolve_remotes((), self.repository.work_tree or os.curdir)
+        except WaggleError:
+            return []  # this device works alone
+
     def get_run_path(self, task: str, *names: str) -> str:
         """Return the directory for a task's local race and test files, or a path inside it."""
         return os.path.join(self.store_dir, "runs", task[:16], *names)
@@ -280,9 +287,8 @@ class LocalSpace:
         """
         from waggle.store.unpushed import WORKFLOW_DIR, list_withheld_commits
 
-        with suppress(WaggleError):  # there is no remote
-            if WORKFLOW_DIR in change or list_withheld_commits(self.objects, self.name, "untried"):
-                return self.resolve_remotes((), self.repository.work_tree or os.curdir)
+        if WORKFLOW_DIR in change or list_withheld_commits(self.objects, self.name, "untried"):
+            return self.list_log_remotes()
         return []
 
     def write(self, pending: Sequence[PendingLine]) -> list[Written]:

@@ -109,6 +109,21 @@ def find_remotes(
     return list({remote.cache_key: remote for remote in remotes}.values())
 
 
+def list_project_remotes(git: Git, prefix: str) -> list[Remote]:
+    """Return `origin` or the only remote, with its push URLs, wherever the log goes."""
+    names = _choose_default_remotes([*_list_configured_remotes(git)])
+    return find_remotes(git, names, prefix, os.curdir) if names else []
+
+
+def is_among_remotes(git: Git, remote: Remote, others: Collection[Remote]) -> bool:
+    """Return whether `remote` is the same repository as one of `others`, under whatever name."""
+
+    def get_address(item: Remote) -> str:
+        return normalize_url(get_remote_url(git, item).removeprefix("file://"))
+
+    return remote in others or get_address(remote) in map(get_address, others)
+
+
 class _RemoteUrls(Struct):
     """The fetch URL and the push URLs of a configured remote."""
 
