@@ -9,8 +9,6 @@ import pytest
 from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.support.mcp.local_server import LocalServer
 
-from waggle.workqueue.scheduling.checkpoint_sync import push_checkpoints
-
 __all__ = ["queue_project"]
 
 
@@ -23,8 +21,6 @@ def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProj
     config.write_text(shared.replace("# local_only", "local_only"))
     project.work(*TEST)
     assert "local_only" in project.expect_error("sync", "origin")[1]["message"]
-    with project.space() as space:
-        assert push_checkpoints(space, "origin", [project.git("rev-parse", "main")], {}) is None
     assert "waggle" not in project.git("ls-remote", "origin")
     assert "waggle sync" not in project.waggle("status").out
 

@@ -40,6 +40,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.scheduling.checkpoint_refs import lock_record
 from waggle.workqueue.workers.auto_archive import archive_when_due
 
 if TYPE_CHECKING:
@@ -268,7 +269,30 @@ def _sync_space(
         from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, context.agent)
+    for warning in _update_checkpoint_refs(space, transport, sent.report):
+        if space.on_notice:  # unlike progress, a notice is shown without a terminal
+            space.on_notice(warning)
     return msgspec.structs.replace(sent, admitted=admitted, held_back=held_back, doubles=duplicates)
+
+
+def _update_checkpoint_refs(space: LocalSpace, transport: Transport, report: Report) -> list[str]:
+    """Update or delete the checkpoint refs that workers have left, and return warnings."""
+    try:
+        with lock_record(space) as record:
+            if not record:
+                return []
+        from waggle.workqueue.scheduling import checkpoint_sync  # slow to import
+
+        reached = {exchanged.remote for exchanged in report.remotes if exchanged.fetched}
+        skipped = [remote for remote in space.list_log_remotes() if remote.name not in reached]
+        update = checkpoint_sync.update_checkpoint_refs(space, transport, skipped)
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        return [f"the checkpoint refs were not updated: {error.message}. {error.next_step}"]
+    if update.push_error:
+        return [*update.warnings, checkpoint_sync.describe_push_error(update.push_error)]
+    return update.warnings
 
 
 def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:

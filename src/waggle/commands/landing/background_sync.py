@@ -39,9 +39,8 @@ def sync_and_get_next_delay(context: Context, remote_errors: dict[str, str]) -> 
     reported once.
     """
     with context.open_space() as space:
-        try:
-            remotes = space.resolve_remotes((), context.cwd)
-        except WaggleError:
+        remotes = space.list_log_remotes()
+        if not remotes:
             return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
         report, _ = _exchange_logs(context, space, remotes, remote_errors, TIMEOUT_S)
         if duplicates := remove_duplicate_tasks(space, context.agent):
@@ -65,13 +64,13 @@ def sync_and_get_next_delay(context: Context, remote_errors: dict[str, str]) -> 
 @contextlib.contextmanager
 def sync_while_running(context: Context) -> Iterator[None]:
     """Sync during the block and send the log after it, if a remote already has this one's log."""
-    space, has_ended, is_shared = context.space, threading.Event(), False
-    with contextlib.suppress(WaggleError):  # there is no remote, so this device works alone
-        is_shared = any(
-            remote.get_ref_dir(space.name) + space.replica
-            in load_mirror(space.store_dir, remote, space.name).refs
-            for remote in space.resolve_remotes((), context.cwd)
-        )
+    space = context.space
+    has_ended = threading.Event()
+    is_shared = any(
+        remote.get_ref_dir(space.name) + space.replica
+        in load_mirror(space.store_dir, remote, space.name).refs
+        for remote in space.list_log_remotes()
+    )
     if not is_shared:
         yield
         return
@@ -104,9 +103,8 @@ def send_own_log(
     `remote_errors` is as for `sync_and_get_next_delay`.
     """
     with context.open_space() as space:
-        try:
-            remotes = space.resolve_remotes((), context.cwd)
-        except WaggleError:
+        remotes = space.list_log_remotes()
+        if not remotes:
             return True  # there is no remote, so this device works alone
         report, has_unsent_content = _exchange_logs(
             context, space, remotes, remote_errors, timeout_s, send_only=True

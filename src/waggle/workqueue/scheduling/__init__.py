@@ -12,6 +12,7 @@ decision_log       explains those decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
 start_point        chooses the commit that an attempt starts from
 checkpoint_sync    shares unfinished work with other devices
+checkpoint_refs    records which remotes may have that work
 budget             what the agents have spent, with estimates for runs that were cut short
 contention         how rival claims on a task or a tree take turns
 """

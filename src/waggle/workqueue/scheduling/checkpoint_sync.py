@@ -1,8 +1,8 @@
-"""Share agents' checkpoints through the remote, so that other devices can continue their work.
+"""Share agents' checkpoints through the log's remotes, so that other devices can continue them.
 
-Each device has one ref, which exists only on the remote and is overwritten by each push, so it
-leaves no history. It points at a commit whose parents are the latest checkpoints of the running
-attempts.
+Each device has one ref, which exists only on the remotes and is overwritten by each push, so it
+leaves no history. It points at a commit whose parents are the latest checkpoints of the unfinished
+attempts of all its workers. A device without such checkpoints deletes the ref.
 """
 
 from __future__ import annotations
@@ -11,22 +11,30 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import takewhile
 
 import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
 
-from waggle.git.remote import Remote
+from waggle.errors import WaggleError
+from waggle.git.remote import Remote, is_among_remotes, list_project_remotes
 from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import EMPTY_TREE, Git
 from waggle.git.transport import REFS_MAX, Transport, build_noninteractive_env, create_remote_job
 from waggle.space import LocalSpace
 from waggle.state.runs import Checkpoint
 from waggle.utils.parsing import decode_json
-from waggle.utils.text import format_count
+from waggle.utils.text import format_count, sanitize_line
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration import target
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import Attempt, QueueState
+from waggle.workqueue.scheduling.checkpoint_refs import (
+    CheckpointRef,
+    get_checkpoint_ref,
+    get_record_path,
+    lock_record,
+    save_record,
+)
 from waggle.worktree import commits
 
-REF_NAMESPACE = "waggle-work"
 PUSH_INTERVAL_MS = 5 * 60 * 1000
 """How often checkpoints are pushed to the remote."""
 CHECKPOINT_BYTES_MAX = 10 * 1024 * 1024
@@ -36,26 +44,35 @@ SEARCHED_ENTRIES_MAX = 5000
 """How far back a device's log is searched for the last checkpoint that it pushed."""
 
 
-def get_checkpoint_ref(space: LocalSpace, replica: str) -> str:
-    """Return the name of a device's checkpoint ref on remotes."""
-    prefix = "refs/heads" if space.config.prefix.startswith("refs/heads/") else "refs"
-    return f"{prefix}/{REF_NAMESPACE}/{space.name}/{replica}"
+class CheckpointUpdate(Struct):
+    """The outcome of updating this device's checkpoint refs."""
+
+    push_error: str | None = None
+    """Why a remote lacks some checkpoints."""
+    warnings: list[str] = []
+    needs_retry: bool = False
+    """Whether a remote may still have checkpoints that it should not have."""
 
 
-def list_unfinished_checkpoints(queue: QueueState, replica: str) -> list[str]:
-    """Return the checkpoints of the device `replica` that another agent might continue from."""
+def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, str]:
+    """Return the checkpoints of `replica` that another agent might continue from, by attempt."""
     solved_at = {
         candidate.task: candidate.at
         for candidate in sorted(queue.candidates.values(), key=lambda candidate: candidate.at)
         if candidate.accepted
     }
-    return [
-        attempt.checkpoint
-        for attempt in queue.attempts
-        if attempt.replica == replica and attempt.checkpoint and attempt.is_interrupted
-        if attempt.at > solved_at.get(attempt.task, 0)
-        if (task := queue.tasks.get(attempt.task)) and not (task.dropped or task.done_manually)
-    ]
+    attempts_by_task: dict[str, list[Attempt]] = {}
+    for attempt in queue.attempts:
+        task = queue.tasks.get(attempt.task)
+        is_open = task is not None and not (task.dropped or task.done_manually)
+        if is_open and attempt.at > solved_at.get(attempt.task, 0):
+            attempts_by_task.setdefault(attempt.task, []).append(attempt)
+    return {
+        f"{attempt.task}/{attempt.slot}": attempt.checkpoint
+        for attempts in attempts_by_task.values()
+        for attempt in list_interrupted_attempts(attempts)
+        if attempt.replica == replica and attempt.checkpoint
+    }
 
 
 def delete_spent_checkpoint_refs(
@@ -76,7 +93,7 @@ def delete_spent_checkpoint_refs(
         name
         for name in listed
         if (replica := name.removeprefix(ref_dir)) in known
-        and not list_unfinished_checkpoints(queue, replica)
+        and not find_unfinished_checkpoints(queue, replica)
     ]
     for start in range(0, len(spent), REFS_MAX):
         deletions = dict.fromkeys(spent[start : start + REFS_MAX], "")
@@ -113,38 +130,128 @@ def find_readable_checkpoint(space: LocalSpace, attempt: Attempt) -> str | None:
     return None
 
 
-def push_checkpoints(
-    space: LocalSpace, remote: str, checkpoints: Sequence[str], environ: Mapping[str, str]
-) -> str | None:
-    """Push checkpoints to a remote, and return an error message or None on success.
+def update_checkpoint_refs(
+    space: LocalSpace, transport: Transport, skipped: Collection[Remote] = ()
+) -> CheckpointUpdate:
+    """Give the log's remotes this device's unfinished checkpoints, and delete its other refs.
 
-    Checkpoints that are large or appear to contain a secret are not pushed.
+    Remotes that are up to date or `skipped` are not contacted.
     """
     if space.config.local_only:
-        return None
-    shareable = [checkpoint for checkpoint in checkpoints if _is_shareable(space, checkpoint)]
-    withheld = None
-    if count := len(checkpoints) - len(shareable):
-        withheld = f"{format_count(count, 'checkpoint')} too large, or with a possible secret"
-    if not shareable:
-        return withheld
-    parents = [argument for checkpoint in shareable for argument in ("-p", checkpoint)]
-    git = commits.open_common_git(space.repository)
-    commit = git.run_text(
-        "commit-tree",
-        EMPTY_TREE,
-        *parents,
-        "-m",
-        "checkpoints of running attempts",
-        env=commits.NEUTRAL_AUTHOR,
-    )
-    refs = {get_checkpoint_ref(space, space.replica): commit}
-    # A fleet keeps its logs elsewhere to spare the project's remote. Other devices still push
-    # there, because earlier versions fetch from nowhere else.
-    if space.is_enrolled and space.config.remotes and remote not in space.config.remotes:
-        remote = space.config.remotes[0]
-    error = target.push_refs(space.repository, remote, refs, environ, "--force", "--no-verify")
-    return error.text if error else withheld
+        return CheckpointUpdate()
+    try:
+        with lock_record(space) as record:
+            return _RefUpdater(space, transport, record).update(skipped)
+    except WaggleError as error:
+        if error.code != "busy":
+            raise
+        return CheckpointUpdate(push_error=error.message, needs_retry=True)
+
+
+def describe_push_error(error: str) -> str:
+    return f"could not push the agents' checkpoints, so they stay on this device: {error}"
+
+
+class _RefUpdater:
+    """Changes this device's checkpoint refs together with their locked record."""
+
+    def __init__(
+        self, space: LocalSpace, transport: Transport, record: Sequence[CheckpointRef]
+    ) -> None:
+        self._space = space
+        self._transport = transport
+        self._record = {(ref.remote, ref.name): ref for ref in record}
+        self._log_remotes = [remote for remote in space.list_log_remotes() if remote.can_push]
+        self._outcome = CheckpointUpdate()
+
+    def update(self, skipped: Collection[Remote]) -> CheckpointUpdate:
+        name = get_checkpoint_ref(self._space, self._space.replica)
+        checkpoints = self._choose_checkpoints() if self._log_remotes else {}
+        # Deletions come first, because two addresses may lead to the same repository.
+        for ref in list(self._record.values()):
+            is_wanted = checkpoints and ref.name == name and ref.remote in self._log_remotes
+            if not is_wanted and ref.remote not in skipped:
+                self._delete(ref)
+        for remote in self._log_remotes:
+            wanted = CheckpointRef(remote, name, checkpoints, is_confirmed=True)
+            if checkpoints and remote not in skipped and wanted not in self._record.values():
+                self._push(wanted)
+        return self._outcome
+
+    def _choose_checkpoints(self) -> dict[str, str]:
+        """Return what to share. If a checkpoint must stay here, the last pushed one stands in."""
+        space = self._space
+        pushed: dict[str, str] = {}
+        for ref in self._record.values():
+            pushed.update(ref.checkpoints)
+        unfinished = find_unfinished_checkpoints(load_queue_state(space, ()), space.replica)
+        chosen = {}
+        withheld_count = 0
+        for attempt, checkpoint in unfinished.items():
+            if _is_shareable(space, checkpoint):
+                chosen[attempt] = checkpoint
+                continue
+            withheld_count += 1
+            if attempt in pushed and _is_shareable(space, pushed[attempt]):
+                chosen[attempt] = pushed[attempt]
+        if withheld_count:
+            withheld = format_count(withheld_count, "checkpoint")
+            self._outcome.push_error = f"{withheld} too large, or with a possible secret"
+        return chosen
+
+    def _push(self, ref: CheckpointRef) -> None:
+        arguments = ["commit-tree", EMPTY_TREE, "-m", "checkpoints of running attempts"]
+        for checkpoint in ref.checkpoints.values():
+            arguments += ["-p", checkpoint]
+        git = commits.open_common_git(self._space.repository)
+        commit = git.run_text(*arguments, env=commits.NEUTRAL_AUTHOR)
+        self._save(replace(ref, is_confirmed=False))
+        if failure := self._set_remote_ref(ref, f"+{commit}"):
+            self._outcome.push_error = f"{ref.remote.name}: {sanitize_line(failure.text)}"
+            self._outcome.needs_retry = True
+        else:
+            self._save(ref)
+
+    def _delete(self, ref: CheckpointRef) -> None:
+        self._save(replace(ref, is_confirmed=False))
+        listed = self._transport.list_refs(ref.remote, [ref.name])
+        if isinstance(listed, RemoteProblem):
+            self._outcome.needs_retry = True
+            if ref.checkpoints:  # otherwise nothing shows that the remote ever had the ref
+                next_step = (
+                    "Run `waggle sync` to try again. If that remote was renamed or is gone, first "
+                    f"delete {get_record_path(self._space)}."
+                )
+                self._warn_not_deleted(ref, listed, next_step)
+            return
+        if ref.name in listed:
+            if failure := self._set_remote_ref(ref, ""):
+                self._outcome.needs_retry = True
+                next_step = "Check that you may delete that ref, then run `waggle sync`."
+                self._warn_not_deleted(ref, failure, next_step)
+                return
+            if not is_among_remotes(self._space.objects.git, ref.remote, self._log_remotes):
+                self._outcome.warnings.append(
+                    f"removed this device's checkpoints ({ref.name}) from {ref.remote.name}, "
+                    "which is not a remote of the log. Its readers could fetch the agents' "
+                    "unfinished work, and its host may keep the objects."
+                )
+        del self._record[ref.remote, ref.name]
+        save_record(self._space, list(self._record.values()))
+
+    def _warn_not_deleted(self, ref: CheckpointRef, failure: RemoteProblem, next_step: str) -> None:
+        self._outcome.warnings.append(
+            f"{ref.remote.name} may still have this device's checkpoints ({ref.name}): "
+            f"{sanitize_line(failure.text)}. {next_step}"
+        )
+
+    def _set_remote_ref(self, ref: CheckpointRef, value: str) -> RemoteProblem | None:
+        result = self._transport.push(ref.remote, {ref.name: value})
+        return result.failure or result.refs[ref.name].failure
+
+    def _save(self, ref: CheckpointRef) -> None:
+        self._record[ref.remote, ref.name] = ref
+        save_record(self._space, list(self._record.values()))
 
 
 def _is_shareable(space: LocalSpace, commit: str) -> bool:
@@ -155,16 +262,16 @@ def _is_shareable(space: LocalSpace, commit: str) -> bool:
     return not space.scan_for_secrets(text, place="checkpoint")
 
 
-def fetch_checkpoint(
-    space: LocalSpace, remote: str, attempt: Attempt, environ: Mapping[str, str]
-) -> None:
+def fetch_checkpoint(space: LocalSpace, attempt: Attempt, environ: Mapping[str, str]) -> None:
     """Fetch an attempt's checkpoint, if it is missing locally and its device has pushed it."""
     git = Git(space.repository.common_dir, environ=build_noninteractive_env(environ))
     if attempt.checkpoint is None:
         return
     arguments = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
     ref = get_checkpoint_ref(space, attempt.replica)
-    for source in dict.fromkeys((*space.config.remotes, remote)):
+    # Earlier versions push to the project's remote, wherever the log goes.
+    remotes = (*space.list_log_remotes(), *list_project_remotes(git, space.config.prefix))
+    for source in dict.fromkeys(remote.location for remote in remotes):
         status, *_ = git.run_with_status(
             "cat-file", "-e", attempt.checkpoint, ok_statuses=(0, 1, 128)
         )

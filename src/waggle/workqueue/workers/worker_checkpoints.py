@@ -1,57 +1,59 @@
-"""When a worker pushes its agents' checkpoints: the first at once, then periodically, and last."""
+"""When a worker pushes its agents' checkpoints, and when it removes them from the remotes."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 
-from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.target import choose_remote
+from waggle.git.transport import Transport
+from waggle.workqueue.integration.remote_branches import TRANSFER_TIMEOUT_S
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
-from waggle.worktree.commits import open_common_git
 
 
 class CheckpointPusher:
-    """Pushes the checkpoints of this device's unfinished attempts."""
+    """Keeps the remotes up to date with the checkpoints of this device's unfinished attempts."""
 
     def __init__(self, context: WorkerContext) -> None:
         self._context = context
         self._due_ms = 0
-        self._pushed: Sequence[str] = ()
+        self._spent_count: int | None = None
+        """How many of this device's checkpoints nobody needed at the last update."""
+        self._retry_ms: int | None = None
+        """When to repeat an update that left a ref to delete."""
 
     async def push_if_due(self, snapshot: Snapshot, replica: str) -> None:
-        """Push the checkpoints that `snapshot` shows for `replica`, if the interval has passed."""
-        now_ms, remote = self._context.now_ms(), snapshot.target.remote
-        if remote is None or now_ms < self._due_ms:
-            return
-        checkpoints = checkpoint_sync.list_unfinished_checkpoints(snapshot.queue, replica)
-        if {*checkpoints} - {*self._pushed}:
-            self._due_ms = now_ms + checkpoint_sync.PUSH_INTERVAL_MS
-            self.warn(await asyncio.to_thread(self._push, remote, checkpoints))
+        """Update the remotes at the start, once a checkpoint is spent, and at intervals.
 
-    def push_latest(self, tests: Sequence[str]) -> str | None:
-        """Push the latest checkpoints in the log, and return why that failed, or None."""
-        remote = choose_remote(open_common_git(self._context.repository))
-        if remote is None:
-            return None
-        with self._context.open_space() as space:
-            queue = load_queue_state(space, tests)
-            checkpoints = checkpoint_sync.list_unfinished_checkpoints(queue, space.replica)
-        return self._push(remote, checkpoints) if {*checkpoints} - {*self._pushed} else None
+        `snapshot` decides only when to push, because it may lack other workers' attempts.
+        """
+        now_ms = self._context.now_ms()
+        unfinished = checkpoint_sync.find_unfinished_checkpoints(snapshot.queue, replica)
+        own_attempts = [item for item in snapshot.queue.attempts if item.replica == replica]
+        spent_count = sum(1 for attempt in own_attempts if attempt.checkpoint) - len(unfinished)
+        is_push_due = bool(unfinished) and now_ms >= self._due_ms
+        is_retry_due = self._retry_ms is not None and now_ms >= self._retry_ms
+        if not (is_push_due or is_retry_due or spent_count != self._spent_count):
+            return
+        self._spent_count = spent_count
+        if unfinished:
+            self._due_ms = now_ms + checkpoint_sync.PUSH_INTERVAL_MS
+        self.warn(await asyncio.to_thread(self.push_latest))
+
+    def push_latest(self) -> str | None:
+        """Update the remotes from the log, and return why checkpoints were not pushed, or None."""
+        context = self._context
+        transport = Transport(context.repository.common_dir, context.environ, TRANSFER_TIMEOUT_S)
+        with context.open_space() as space:
+            update = checkpoint_sync.update_checkpoint_refs(space, transport)
+        for warning in update.warnings:
+            context.notify("warning", warning, "")
+        self._retry_ms = None
+        if update.needs_retry:
+            self._retry_ms = context.now_ms() + checkpoint_sync.PUSH_INTERVAL_MS
+        return update.push_error
 
     def warn(self, error: str | None) -> None:
         """Report why checkpoints were not pushed, if `error` says so."""
         if error:
-            message = (
-                f"could not push the agents' checkpoints, so they stay on this device: {error}"
-            )
-            self._context.notify("warning", message, "")
-
-    def _push(self, remote: str, checkpoints: Sequence[str]) -> str | None:
-        with self._context.open_space() as space:
-            environ = self._context.environ
-            error = checkpoint_sync.push_checkpoints(space, remote, checkpoints, environ)
-        self._pushed = () if error else checkpoints
-        return error
+            self._context.notify("warning", checkpoint_sync.describe_push_error(error), "")
