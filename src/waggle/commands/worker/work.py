@@ -49,7 +49,6 @@ from waggle.workqueue.workers.task_runner import LEASE_S
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
-from waggle.worktree.commits import open_common_git
 
 NO_END_MS = 2**53
 """The end time of a worker that runs until it is stopped."""
@@ -298,10 +297,7 @@ async def _run_worker(
     worker_factory.claim_primary_target(context.environ)
     announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
     worker = Worker(worker_context, config, onto)
-    has_remote = (
-        not context.space.config.local_only
-        and target.choose_remote(open_common_git(context.repository)) is not None
-    )
+    has_remote = bool(context.space.list_log_remotes())
     shutdown = Shutdown(
         worker_context.sign_off, partial(context.emit, "warning"), has_remote=has_remote
     )

@@ -135,8 +135,7 @@ class Worker:
             if not attempt.stopped:
                 self.running.stop(attempt, "the end time was reached")
         await self._cancel_running_jobs()
-        if self.started:
-            self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
+        self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
         snapshot, _ = await self._sync_and_refresh()
         if await self._companion.finish(snapshot, self.options):
             snapshot, _ = await self._sync_and_refresh()
@@ -158,7 +157,7 @@ class Worker:
 
     def push_all_checkpoints(self) -> str | None:
         """Push the checkpoints of unfinished attempts, and return why that failed, or None."""
-        return self._checkpoints.push_latest(self.options.tests)
+        return self._checkpoints.push_latest()
 
     def release_reservations(self) -> None:
         """Release the reservations in the ledger that stopped attempts have left."""
@@ -511,11 +510,11 @@ class Worker:
         if not snapshot.queue.tasks[task.id].onto:
             body = TargetAssign(task=task.id, onto=snapshot.target.name)
             space.append(Draft(body=body), self.attempts.by)
-        if (remote := snapshot.target.remote) and not joined_attempt:
+        if not joined_attempt:
             earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
             for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
                 fetch = checkpoint_sync.fetch_checkpoint
-                await asyncio.to_thread(fetch, space, remote, attempt, self.context.environ)
+                await asyncio.to_thread(fetch, space, attempt, self.context.environ)
         busy = [item.plan.agent for item in self.running.list_working()]
         plan = self.planner.plan_attempt(
             snapshot, scheduled, start, available, busy, joined_attempt
