@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from waggle.git.remote import Remote
+from waggle.git.remote import Remote, is_among_remotes, list_project_remotes
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.ranking import candidates
 from waggle.space import LocalSpace
@@ -71,7 +71,7 @@ def _upload_to_remote(
     pending = [commit for commit in bases if commit not in uploaded]
     if not pending:
         return None
-    store, paths, suspects = lfs.get_store_dir(space.repository), dict[str, str](), set[str]()
+    store, paths, withheld = lfs.get_store_dir(space.repository), dict[str, str](), set[str]()
     for commit in pending:
         if all(map(space.objects.is_object_readable, (commit, bases[commit]))):
             changes = list_file_changes(space.repository, bases[commit], commit)
@@ -79,21 +79,51 @@ def _upload_to_remote(
                 if os.path.exists(content_path := lfs.get_object_path(store, oid)):
                     paths[oid] = path
                     if _may_contain_secret(space, content_path):
-                        suspects.add(oid)
-    oids = [oid for oid in paths if oid not in suspects]
+                        withheld.add(oid)
+    # git-lfs takes a path only as a URL.
+    location = f"file://{remote.location}" if os.path.isabs(remote.location) else remote.location
+    reason = "it may contain a secret; check it first"
+    is_diverted = bool(paths) and _is_diverted_to_project_server(space, remote)
+    if is_diverted:
+        withheld.update(paths)
+        reason = (
+            f".lfsconfig would send it to the project's LFS server instead of {remote.name}; to "
+            "allow that from now on, copy its URL settings into this clone's git configuration"
+        )
+    oids = [oid for oid in paths if oid not in withheld]
     failure = lfs.push_objects(
-        space.repository, remote.location, oids, space.objects.git.environ, timeout_s
+        space.repository, location, oids, space.objects.git.environ, timeout_s
     )
-    if failure is None:  # suspected secrets are reported once, and left to the user
+    # Withheld content is reported once, and left to the user. An invited worker must keep failing,
+    # or its clone is deleted with the only copy.
+    if failure is None and not (is_diverted and space.is_enrolled):
         write_cache_file(record_path, msgspec.json.encode(sorted(bases)))
-    unsent = oids if failure else sorted(suspects)
+    unsent = oids if failure else sorted(withheld)
     if not unsent:
         return None
     return LargeContent(
         files=sorted({to_display_path(paths[oid]) for oid in unsent}),
-        command=shlex.join(("git", "lfs", "push", "--object-id", remote.location, *unsent)),
-        reason=failure.text if failure else "it may contain a secret; check it first",
+        command=shlex.join(("git", "lfs", "push", "--object-id", location, *unsent)),
+        reason=failure.text if failure else reason,
     )
+
+
+def _is_diverted_to_project_server(space: LocalSpace, remote: Remote) -> bool:
+    """Return whether git-lfs would upload to the project's server, which the log does not use.
+
+    A URL in `.lfsconfig` applies to every remote. One in git's configuration is the user's choice.
+    """
+    git = space.objects.git
+    log_remotes = (remote, *space.list_log_remotes())
+    for project_remote in list_project_remotes(git, remote.prefix):
+        if is_among_remotes(git, project_remote, log_remotes):
+            return False
+    for key in ("lfs.pushurl", "lfs.url"):
+        if git.run_text("config", key, ok_statuses=(0, 1)):
+            return False
+        if git.run_text("config", "--blob=HEAD:.lfsconfig", key, ok_statuses=(0, 1, 128)):
+            return True
+    return False
 
 
 def _may_contain_secret(space: LocalSpace, path: str) -> bool:
