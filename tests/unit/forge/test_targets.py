@@ -7,7 +7,6 @@ from tests.support.forge.pull_scenarios import list_open_pulls, offer_one_change
 from tests.unit.forge.test_pull_stage import device, forge, publish_for_new_issues
 
 from waggle.forge.reconciler import reconcile
-from waggle.state.branch import ResultReoffered
 from waggle.state.targets import TargetMove
 
 __all__ = ["device", "forge"]
@@ -25,7 +24,7 @@ def test_each_target_handles_only_its_own_pull_requests(device, forge):
     assert not reconcile(*arguments, tests=TESTS, onto="release").done
 
 
-def test_a_merge_that_was_removed_is_offered_again_only_on_request(device, forge):
+def test_a_merge_that_was_removed_is_done_again_only_if_its_issue_is_reopened(device, forge):
     issue, pull = offer_one_change(device)
     before = run_git(device, "rev-parse", "origin/main")
     forge.merge_pull_request(pull.number)
@@ -35,6 +34,6 @@ def test_a_merge_that_was_removed_is_offered_again_only_on_request(device, forge
     snapshot = device.open_round().take_snapshot()
     assert snapshot.list_notices().keys() == {device.get_task(issue).id}
     assert not list_open_pulls(forge)
-    device.append(ResultReoffered(candidates=(*snapshot.queue.absent,), commit=before))
+    forge.reopen_issue(issue)
     settle(device)
-    assert len(list_open_pulls(forge)) == 1
+    assert device.get_scheduled(issue).state == "ready"

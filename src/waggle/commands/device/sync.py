@@ -270,8 +270,7 @@ def _sync_space(
 
         duplicates = remove_duplicate_tasks(space, context.agent)
     for warning in _update_checkpoint_refs(space, transport, sent.report):
-        if space.on_notice:  # unlike progress, a notice is shown without a terminal
-            space.on_notice(warning)
+        context.emit("warning", warning)
     return msgspec.structs.replace(sent, admitted=admitted, held_back=held_back, doubles=duplicates)
 
 

@@ -173,6 +173,7 @@ def approve(
         ResultReoffered(candidates=(chosen[task],), commit=old.target.commit, onto=old.target.name)
         for task, old in snapshots.items()
         if chosen[task] in old.queue.absent and not old.target.is_stale
+        if not old.queue.tasks[task].is_from_forge
     ]
     before = next(iter(snapshots.values()), None)
     written, _ = context.append(*bodies, *offers)

@@ -120,6 +120,7 @@ def _apply_pull_request(candidate: QueuedCandidate, pull: StoredPull) -> QueuedC
             approved_at=max(candidate.approved_at, approved_at),
             merged_as=pull.body.merge_commit or "",
             merged_at=at_ms,
+            is_merged_by_invited=pull.is_from_invited,
         )
     if pull.body.state == "open":
         return _include_shared_change(candidate, pull)

@@ -127,6 +127,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """The commit that merged its pull request; "" if that is unknown, None if it is not merged."""
     merged_at: int = 0
     """When that merge was recorded, in milliseconds."""
+    is_merged_by_invited: bool = False
+    """Whether an invited worker recorded it."""
     published_change: tuple[str, str] | None = None
     """Its own base and commit, if those above include what others pushed to its pull request."""
 

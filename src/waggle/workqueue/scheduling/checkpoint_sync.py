@@ -33,6 +33,7 @@ from waggle.workqueue.scheduling.checkpoint_refs import (
     lock_record,
     save_record,
 )
+from waggle.workqueue.scheduling.landings import load_landing_records
 from waggle.worktree import commits
 
 PUSH_INTERVAL_MS = 5 * 60 * 1000
@@ -75,6 +76,19 @@ def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, st
     }
 
 
+def _load_unlanded_queue(space: LocalSpace) -> QueueState:
+    """Return the queue of all targets, without the attempts at tasks that have landed."""
+    queue = load_queue_state(space, ())
+    records = load_landing_records(space, queue)
+    landed = {
+        item.task
+        for item in queue.candidates.values()
+        if records.get(item.id) and not item.rejected
+    }
+    attempts = tuple(attempt for attempt in queue.attempts if attempt.task not in landed)
+    return replace(queue, attempts=attempts)
+
+
 def delete_spent_checkpoint_refs(
     space: LocalSpace, transport: Transport, remote: Remote, retired: Collection[str]
 ) -> None:
@@ -86,7 +100,7 @@ def delete_spent_checkpoint_refs(
     listed = transport.list_refs(remote, [ref_dir])
     if isinstance(listed, RemoteProblem) or not listed:
         return
-    queue = load_queue_state(space, ())
+    queue = _load_unlanded_queue(space)
     # The queue does not show an untrusted device's attempts, which others may want to continue.
     known = get_trusted_replicas(space.view.db, space.replica).intersection(retired)
     spent = [
@@ -184,7 +198,7 @@ class _RefUpdater:
         pushed: dict[str, str] = {}
         for ref in self._record.values():
             pushed.update(ref.checkpoints)
-        unfinished = find_unfinished_checkpoints(load_queue_state(space, ()), space.replica)
+        unfinished = find_unfinished_checkpoints(_load_unlanded_queue(space), space.replica)
         chosen = {}
         withheld_count = 0
         for attempt, checkpoint in unfinished.items():

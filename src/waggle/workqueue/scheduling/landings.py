@@ -127,7 +127,7 @@ def _assess_records(
             # A forge does not always say which commit merged a pull request.
             commit = record.commit or target.commit
             # An invited worker's report of a merge approves nothing, and counts only if it is true.
-            is_unproven = not record.replica and candidate.approved_at < candidate.merged_at
+            is_unproven = not record.replica and candidate.is_merged_by_invited
             if commit in history.positions or (onto in {target.name, ""} and not is_unproven):
                 relevant.append(replace(record, onto=onto, commit=commit))
         if landing := assess_landing(candidate.id, relevant, history):

@@ -135,6 +135,8 @@ class TargetQueueLoader(Struct, frozen=True):
         """Return `task` as it waits for its landed `candidate`, which `target` lacks."""
         name = shorten_id(candidate)
         offer = f"`waggle approve {name}` approves it to land again"
+        if task.is_from_forge:  # a merged pull request cannot be opened again
+            offer = "Reopening its issue has it done again"
         is_own_branch = target.remote is None and record.replica == self.space.replica
         if record.is_local and not is_own_branch:
             reason = f"{name} landed on a local {target.name} and has not arrived here; {offer}"
