@@ -148,7 +148,11 @@ def _merge_candidates(
     repository = context.repository
     ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
     remaining_commit = commits.commit_with_paths_reverted(repository, base, theirs, [*use_first])
-    changes = MergeCache(repository).create_memory_tree(ours).merge(base, remaining_commit)
+    # A tree that started as the first candidate's commit would take its lines for a person's.
+    tree = MergeCache(repository).create_memory_tree(first.base or ours)
+    changes = tree.merge(tree.commit, ours)
+    if not isinstance(changes, MergeConflict):
+        changes = tree.merge(base, remaining_commit)
     if isinstance(changes, MergeConflict):
         raise WaggleError(
             "failed",
