@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -101,6 +102,8 @@ class ScratchRepository:
         (self._git_dir / "config").write_bytes(_CONFIG.encode())
         source = os.fsencode(os.path.abspath(os.path.join(common_dir, "objects")))
         (self._git_dir / "objects/info/alternates").write_bytes(source + b"\n")
+        with suppress(FileNotFoundError):  # only a shallow clone has this file
+            shutil.copyfile(Path(common_dir, "shallow"), self._git_dir / "shallow")
         environ = {
             name: value
             for name, value in os.environ.items()

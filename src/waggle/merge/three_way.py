@@ -1,6 +1,6 @@
 """Merge overlapping changes with git, and resolve the one kind of conflict that waggle accepts.
 
-That conflict is two insertions at the same place, such as two candidates that each append a test.
+That conflict is two candidates that insert lines at the same place, as when each appends a test.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from waggle.git.fsck import GITLINK
 from waggle.git.pack import compute_object_id
 from waggle.git.scratch import MARKER_CHARS, ScratchRepository
 from waggle.git.subprocess_git import TooLargeError
+from waggle.merge.authorship import Authorship
 from waggle.merge.tree_diff import FileEntry, list_changed_files
 
 MERGED_BYTES_MAX = 64 * 1024 * 1024
@@ -39,12 +40,24 @@ class MergeConflict(Struct, frozen=True):
 
 
 ChangesOrConflict = tuple[PathChange, ...] | MergeConflict
-Resolver = Callable[[bytes, bytes, bytes], bytes | None]
-"""Takes our lines, the base's and theirs in one conflict; returns what replaces them, or None."""
+
+
+class Hunk(Struct, frozen=True):
+    """One conflict in a file: our lines, the base's and theirs."""
+
+    path: str
+    ours: bytes
+    base: bytes
+    theirs: bytes
+
+
+Resolver = Callable[[Authorship, Hunk], bytes | None]
+"""Takes the authorship of our side and a conflict; returns the lines that replace it, or None."""
+_BoundResolver = Callable[[Hunk], bytes | None]
 
 
 def merge_trees(
-    scratch: ScratchRepository, ours: str, stored_blobs: Collection[str], resolve: Resolver
+    scratch: ScratchRepository, ours: str, stored_blobs: Collection[str], resolve: _BoundResolver
 ) -> ChangesOrConflict:
     """Run the merge prepared in `scratch`, and return how it changes the tree `ours`.
 
@@ -84,7 +97,7 @@ def _load_change(
 
 
 def _resolve_file_conflicts(
-    scratch: ScratchRepository, path: str, marked: FileEntry | None, resolve: Resolver
+    scratch: ScratchRepository, path: str, marked: FileEntry | None, resolve: _BoundResolver
 ) -> PathChange | None:
     """Resolve every conflict in a file, or return None. Binary files never get markers."""
     if marked is None:
@@ -96,7 +109,7 @@ def _resolve_file_conflicts(
     merged = [texts[0]]
     for index in range(1, len(texts), 4):
         ours, base, theirs, following = texts[index : index + 4]
-        resolved = resolve(ours, base, theirs)
+        resolved = resolve(Hunk(path, ours, base, theirs))
         if resolved is None:
             return None
         merged += [resolved, following]
@@ -106,27 +119,33 @@ def _resolve_file_conflicts(
     )
 
 
-def keep_both_insertions(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:
+def keep_both_insertions(authorship: Authorship, hunk: Hunk) -> bytes | None:
     """Return our insertion followed by theirs, or None if a side changed or deleted a line.
 
     Also return None if one insertion contains the other. The change may have been applied before,
     for example by a squash merge, so neither repeating nor dropping its lines is safe.
+
+    A person's insertion, such as the heading of a release, can change the meaning of the lines
+    that follow it, so that conflict stands too.
     """
+    ours, theirs = hunk.ours, hunk.theirs
     if (
-        base
+        hunk.base
         or _find_first_and_last_offsets(ours, theirs)
         or _find_first_and_last_offsets(theirs, ours)
+        or not authorship.is_by_candidates(hunk.path, ours)
     ):
         return None
     return ours + theirs
 
 
-def remove_insertion(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:
+def remove_insertion(_authorship: Authorship, hunk: Hunk) -> bytes | None:
     """Undo `keep_both_insertions` for a revert, in which `base` is the insertion to remove.
 
     Return None unless `ours` still has those lines, unchanged and exactly once.
     """
-    offsets = _find_first_and_last_offsets(ours, base) if base and not theirs else []
+    ours, base = hunk.ours, hunk.base
+    offsets = _find_first_and_last_offsets(ours, base) if base and not hunk.theirs else []
     if len(offsets) != 1:
         return None
     return ours[: offsets[0]] + ours[offsets[0] + len(base) :]

@@ -10,7 +10,7 @@ import re
 import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from hashlib import sha256
 
 from msgspec import Struct
@@ -26,9 +26,11 @@ from waggle.git.small_packs import consolidate_small_packs
 from waggle.git.subprocess_git import ZERO_OID, MissingObjectError, TooLargeError
 from waggle.git.trees import TreeBuilder
 from waggle.log.segment import encode_commit
+from waggle.merge.authorship import Authorship
 from waggle.merge.three_way import (
     MERGED_BYTES_MAX,
     ChangesOrConflict,
+    Hunk,
     MergeConflict,
     PathChange,
     Resolver,
@@ -210,6 +212,9 @@ class MemoryTree:
 
         The result is empty if the tree has the whole change already. On a conflict the tree stays
         as it was. It also does when a missing or corrupt object raises WaggleError.
+
+        Two insertions at the same place are both kept if the tree's came from candidates: changes
+        that were merged into it, or commits with waggle's trailer.
         """
         return self._merge_change(before, after, keep_both_insertions)
 
@@ -343,7 +348,8 @@ class MemoryTree:
         with open_scratch_repository(objects.common_dir) as scratch:
             base, theirs = read_tree_id(objects, before), read_tree_id(objects, after)
             scratch.prepare_merge(pack, base, ours, theirs, attributes)
-            result = merge_trees(scratch, ours, stored, resolve)
+            authorship = Authorship(scratch, before, self.commit, ours)
+            result = merge_trees(scratch, ours, stored, partial(resolve, authorship))
         if isinstance(result, MergeConflict):
             return result
         return self._find_invalid_file_conflict(result) or result
@@ -414,7 +420,7 @@ _INVALID_IDENTITY_CHARS = re.compile(r"[\x00-\x20\x7f<>]+")
 TIMESTAMP_S_MAX = 2**40
 
 
-def _resolve_nothing(_ours: bytes, _base: bytes, _theirs: bytes) -> None:
+def _resolve_nothing(_authorship: Authorship, _hunk: Hunk) -> None:
     """Leave a conflict as it is."""
 
 

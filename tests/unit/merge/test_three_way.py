@@ -140,7 +140,8 @@ class Oracle:
 
     def commit(self, files: Files, parent: str = "") -> str:
         head = f"tree {self._write_tree(files)}\n" + (parent and f"parent {parent}\n")
-        return self.objects.write_commit(head.encode() + COMMIT_TAIL)
+        trailer = b"\nWaggle-Result: " + b"a" * 64 + b"\n"
+        return self.objects.write_commit(head.encode() + COMMIT_TAIL + trailer)
 
     def _write_tree(self, files: Files) -> str:
         rows, directories = TreeEntries(), dict[str, Files]()
