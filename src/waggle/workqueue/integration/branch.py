@@ -24,6 +24,7 @@ from typing import TypedDict
 from msgspec import Struct
 
 from waggle.errors import WaggleError
+from waggle.merge.authorship import TRAILER_INDENT
 from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, PathChange
 from waggle.utils.ids import get_writer_name
 from waggle.utils.text import format_test_names, format_truncated_list
@@ -313,7 +314,7 @@ def _parse_identity(person: str) -> _GitIdentity:
 
 
 _TRAILER = re.compile(
-    rf"^[ \t*-]*({CANDIDATE_TRAILER}|{REVERT_TRAILER}): ([0-9a-f]{{64}})\s*$", re.MULTILINE
+    rf"^{TRAILER_INDENT}({CANDIDATE_TRAILER}|{REVERT_TRAILER}): ([0-9a-f]{{64}})\s*$", re.MULTILINE
 )
 
 

@@ -10,8 +10,10 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
+from waggle.merge import authorship
+
 CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
-    "Waggle-Result",
+    authorship.CANDIDATE_TRAILER,
     "Waggle-Taken-Back",
     "Waggle-Agent",
 )
