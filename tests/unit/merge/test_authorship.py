@@ -19,7 +19,7 @@ CASES = {
     "a landed candidate": ([(LANDED, "1c234")], "1cx234"),
     "a squashed candidate": ([(SQUASHED, "1c234")], "1cx234"),
     "a person elsewhere": ([(LANDED, "1c234"), (PERSON, "1c234p")], "1cx234p"),
-    "a person elsewhere, with a common line": ([(PERSON, "1234}"), (LANDED, "1c}234}")], "1c}x234}"),
+    "a common line elsewhere": ([(PERSON, "1234}"), (LANDED, "1c}234}")], "1c}x234}"),
     "a person elsewhere, then the queue": ([(PERSON, "1234p"), (QUEUED, "1c234p")], "1cx234p"),
     "a candidate elsewhere": ([(PERSON, "1p234"), (LANDED, "1p234c")], None),
     "a heading above a candidate": ([(LANDED, "1c234"), (PERSON, "1pc234")], None),
