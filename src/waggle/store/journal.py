@@ -319,6 +319,15 @@ class Journal:
                 (*log_key, oid, last),
             )
 
+    def replace_segments(self, space: str, oid: str) -> None:
+        """Continue from `oid`, a new chain with the same entries, and detach all commits."""
+        with self.transaction() as db:
+            db.execute("DELETE FROM frame WHERE space=?", (space,))
+            db.execute("DELETE FROM carried WHERE space=?", (space,))
+            db.execute(
+                "UPDATE tip SET oid=? WHERE space=? AND replica=?", (oid, space, self.replica)
+            )
+
     def trim_entries(self, space: str, last: int) -> None:
         """Delete the committed entries up to the seq `last`, except the log's final entry."""
         span = (space, last)
