@@ -5,6 +5,7 @@ repo            the interface for objects and refs
 libgit2         its on-disk implementation
 subprocess_git  run the git executable
 private_refs    refs that are never pushed
+removed_commits commits that a history filter has removed
 permissions     apply core.sharedRepository
 pack            write packfiles
 trees           build trees for commits that differ little

@@ -8,6 +8,6 @@ live_buffer  lines received live, before their segments arrive
 live_ingest  verify and store those lines
 log_state    the combined state of one log in git and in the live buffer
 fork_proofs  proofs that a log has two histories
-rewritten    logs whose git history was rewritten on a remote
+rewritten    logs whose git history was rewritten by a filter
 reader       a single reader over all of these
 """

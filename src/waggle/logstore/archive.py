@@ -22,7 +22,7 @@ from waggle.git.locate import ARCHIVE_DIR, LOG_REF_PREFIX
 from waggle.git.repo import Repo
 from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 from waggle.log.segment import encode_commit
-from waggle.logstore.segments import parse_commit_parents
+from waggle.logstore.segments import InvalidSegmentError, SegmentReader, parse_commit_parents
 from waggle.utils.ids import is_replica_id
 
 LOGS_PER_COMMIT_MAX = 500
@@ -102,5 +102,18 @@ class ArchiveReader:
             while oid is not None:
                 kind, data = self._objects.read_object(oid, SEGMENT_OBJECT_BYTES_MAX)
                 oid, batch = parse_archive_commit(data) if kind == "commit" else (None, {})
+                if oid is not None and not batch:
+                    batch = self._name_filtered_logs(parse_commit_parents(data)[1:])
                 batches.append(batch)
         return {replica: tip for batch in reversed(batches) for replica, tip in batch.items()}
+
+    def _name_filtered_logs(self, parents: list[str]) -> dict[str, str]:
+        """Return the logs of a batch whose parents a history filter has replaced."""
+        logs = SegmentReader(self._objects)
+        batch = {}
+        for parent in parents:
+            with suppress(InvalidSegmentError):  # it is not a log
+                _, statement = next(logs.walk_backward(parent))
+                if not logs.is_signed(parent):
+                    batch[statement.replica] = parent
+        return batch

@@ -19,7 +19,7 @@ the log, so a store that turns out to be a copy can still drop it.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -116,8 +116,7 @@ class LostSegmentError(DamagedError):
         super().__init__(
             "damaged",
             f"git has lost commit {oid[:12]} of this device's log: it was rewritten or pruned",
-            "Run `waggle sync` to fetch it from a remote. Entries that are not in git yet are "
-            "safe.",
+            "Run `waggle sync` to restore the log. Entries that are not in git yet are safe.",
         )
 
 
@@ -156,6 +155,25 @@ class PreparedTip(Struct, frozen=True):
 
 def format_log_ref(space: str, replica: str) -> str:
     return f"{LOG_REF_PREFIX}/{space}/{replica}"
+
+
+def sign_segment(
+    owner: Identity,
+    statement: SegmentStatement,
+    lines: Sequence[bytes],
+    tree: str,
+    parents: Sequence[str],
+) -> bytes:
+    """Return the raw, signed commit of the segment that has `lines` in its `tree`."""
+    summaries = [_decode_summary(line) for line in lines]
+    at_s = timestamp_to_millis(summaries[-1].at) // 1000
+    unsigned = encode_commit(
+        tree=tree,
+        parents=parents,
+        author=format_commit_identity(statement.replica, at_s),
+        text=format_segment_message(statement, [summary.kind for summary in summaries]),
+    )
+    return add_commit_signature(unsigned, sign_message(owner.get_private_key(), unsigned))
 
 
 class JournalCommitter:
@@ -251,12 +269,18 @@ class JournalCommitter:
     def _restore_lost_objects(self, space: str) -> None:
         """Rewrite what git has lost of the untrimmed segments and of the newest one's ref."""
         plans = self._list_untrimmed_segments(space)
+        name = format_log_ref(space, self.journal.replica)
         if plans:
             plan = plans[-1]
             self._trim_journal(space, keep_from=plan.first)
             oid = self._verify_in_git(plan)
-            if self.objects.refs.get(format_log_ref(space, self.journal.replica)) != oid:
+            if self.objects.refs.get(name) != oid:
                 self._update_ref(plan, oid)
+        elif self.journal.get_committed_seq(space) and self.objects.refs.get(name) is None:
+            # The journal has no segments of a log that was just signed again (rewritten.py).
+            for oid, _, _ in self.journal.get_tips(space, self.journal.replica):
+                self._ensure_parent(space, oid)
+                self.objects.refs.set_ref(name, oid)
 
     def _plan_segment(self, space: str) -> SegmentPlan | None:
         tips = self.journal.get_tips(space, self.journal.replica)
@@ -320,7 +344,6 @@ class JournalCommitter:
             for seq, path, data in self.journal.get_attached_files(*span)
         }
         files[ENTRIES_FILE] = b"".join(line + b"\n" for _, _, line in rows)
-        summaries = [_decode_summary(line) for _, _, line in rows]
         statement = SegmentStatement(
             space=plan.space,
             replica=self.journal.replica,
@@ -330,16 +353,11 @@ class JournalCommitter:
         )
         parents = [plan.parent] if plan.parent else []
         parents += [oid for oid in self.journal.get_attached_commits(*span) if oid != plan.parent]
-        unsigned = encode_commit(
-            tree=self.objects.write_tree(files),
-            parents=parents,
-            author=format_commit_identity(
-                self.journal.replica, timestamp_to_millis(summaries[-1].at) // 1000
-            ),
-            text=format_segment_message(statement, [summary.kind for summary in summaries]),
-        )
-        signature = sign_message(self.owner.get_private_key(), unsigned)
-        return self.objects.write_commit(add_commit_signature(unsigned, signature))
+        if plan.oid is not None and not all(map(self.objects.is_object_readable, parents)):
+            raise LostSegmentError(plan.oid)  # a history filter has pruned an attached commit
+        tree = self.objects.write_tree(files)
+        lines = [line for _, _, line in rows]
+        return self.objects.write_commit(sign_segment(self.owner, statement, lines, tree, parents))
 
     def _ensure_parent(self, space: str, parent: str | None) -> None:
         """Ensure that git has the parent segment, rewriting it if necessary.

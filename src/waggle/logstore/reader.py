@@ -15,6 +15,7 @@ from waggle.store.journal import Journal
 if TYPE_CHECKING:
     from waggle.git.repo import Repo
     from waggle.logstore.live_buffer import LiveBuffer
+    from waggle.logstore.rewritten import MatchedSegment
     from waggle.logstore.segments import SegmentReader
 
 READ_BATCH_ENTRIES = 4096
@@ -166,6 +167,13 @@ class LogReader:
         self, replica: str, oid: str, after: Head, *, folded: bool = True
     ) -> Iterator[list[Link]]:
         """Yield the entries in segments that follow `after`, which was read earlier if `folded`."""
+        if copy := self._read_filtered_copy(replica, oid):
+            links = [link for segment in copy for link in segment.links]
+            if after.seq and after.id not in {link.id for link in links}:
+                raise HistoryChangedError(replica)
+            if unread := links[after.seq :]:
+                yield unread
+            return
         head = after
         for part in self._create_segment_reader().walk_forward(oid, self.space, replica, after):
             if isinstance(part, Refusal):
@@ -176,6 +184,21 @@ class LogReader:
             _, links = part
             yield links
             head = get_head_after(links)
+
+    def _read_filtered_copy(self, replica: str, oid: str) -> list[MatchedSegment]:
+        """Return the intact copy that a history filter has left if it pruned the tip `oid`."""
+        if self._get_objects().is_object_readable(oid):
+            return []
+        from waggle.logstore.rewritten import read_local_copy
+
+        _, seq, entry_id = self._get_tip(replica)
+        return read_local_copy(
+            self._create_segment_reader(), (self.space, replica), (oid, seq, entry_id)
+        )
+
+    def _find_readable_tip(self, replica: str, oid: str) -> str:
+        copy = self._read_filtered_copy(replica, oid)
+        return copy[-1].oid if copy else oid
 
     def _create_segment_reader(self) -> SegmentReader:
         """Return a segment reader. It is imported lazily, as most reads need only the journal."""
@@ -215,9 +238,10 @@ class LogReader:
     def find_entry_files_revision(self, replica: str, timestamp: int) -> str | None:
         """Return the `COMMIT:PATH` of an entry's files, or None if its segment is not here yet."""
         tip, _, _ = self._get_tip(replica)
-        return (
-            self._create_segment_reader().find_entry_files_revision(tip, timestamp) if tip else None
-        )
+        if tip is None:
+            return None
+        readable_tip = self._find_readable_tip(replica, tip)
+        return self._create_segment_reader().find_entry_files_revision(readable_tip, timestamp)
 
     def find_segment_boundary(self, replica: str, last_seq: int) -> Head:
         """Return the head at the latest segment end at or before `last_seq`, or the initial head.
@@ -226,6 +250,8 @@ class LogReader:
         """
         ends = self.get_log_ends().get(replica, ())
         oid = ends[0][0] if len(ends) == 1 else None
+        if oid is not None:
+            oid = self._find_readable_tip(replica, oid)
         for _, statement in self._create_segment_reader().walk_backward(oid) if oid else ():
             if statement.last <= last_seq:
                 return Head(statement.last, statement.hash, 0)

@@ -7,6 +7,7 @@ then stored under private refs so that git keeps the proof.
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Sequence
 from itertools import islice
@@ -17,10 +18,12 @@ from msgspec import Struct
 
 from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.private_refs import format_private_ref, list_private_refs
+from waggle.git.removed_commits import record_removed_commits
 from waggle.git.repo import Repo
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.chain import Head, Refusal, make_initial_head
 from waggle.logstore.archive import ArchiveReader
+from waggle.logstore.rewritten import list_detached_commits
 from waggle.logstore.segments import InvalidSegmentError, MissingObjectRefusal, SegmentReader
 from waggle.store.journal import Journal, Tip
 from waggle.utils.ids import is_replica_id
@@ -38,7 +41,7 @@ REFUSED_TIPS_MAX = 1000
 """The same limit for all logs of a space, because anyone can create a new log."""
 CACHED_REFUSALS_MAX = 20_000
 """The number of recent refusals that are cached, at about 200 bytes each."""
-_VERIFIER_VERSION = 2
+_VERIFIER_VERSION = 3
 """Increase this whenever the rules for verifying segments change."""
 _SCHEMA = (
     "CREATE TABLE IF NOT EXISTS refused(space TEXT, replica TEXT, oid TEXT, state TEXT NOT NULL,"
@@ -262,7 +265,10 @@ def plan_tip_update(journal: Journal, logs: SegmentReader, log: LogKey, oid: str
         findings.append(Finding(replica=log[1], seq=seq, what=reason, kind="refused"))
     if survey.end is None or survey.end[0] in {tip for tip, _, _ in tips}:
         return TipUpdate(status="stopped", findings=tuple(findings), final=final)
-    if _is_end_in_known_chain(logs, log, tips, survey.end):
+    detached = _find_detached_commits(logs, tips, survey) if log[1] != journal.replica else set()
+    if detached:
+        record_removed_commits(os.path.dirname(journal.path), detached)
+    elif _is_end_in_known_chain(logs, log, tips, survey.end):
         status: Literal["stopped", "behind"] = "stopped" if survey.refusal else "behind"
         return TipUpdate(status=status, findings=tuple(findings), final=final)
     move = TipMove(log=log, superseded=tuple(survey.superseded), end=survey.end)
@@ -277,6 +283,24 @@ def plan_tip_update(journal: Journal, logs: SegmentReader, log: LogKey, oid: str
     return TipUpdate(
         status="forked", move=move if has_room else None, findings=tuple(findings), final=final
     )
+
+
+def _find_detached_commits(
+    logs: SegmentReader, tips: Sequence[Tip], survey: _ChainSurvey
+) -> set[str]:
+    """Return the commits that the owner left out if it has signed its log again (rewritten.py).
+
+    A chain without new entries must attach no new commits, so an older one can never return.
+    """
+    if survey.end is None or len(tips) != 1 or not survey.superseded:
+        return set()
+    old_tip, old_seq, _ = tips[0]
+    new_tip, new_seq, _ = survey.end
+    if _is_ancestor_of_tip(logs, [survey.end], old_tip):
+        return set()
+    if new_seq == old_seq and list_detached_commits(logs, new_tip, old_tip):
+        return set()
+    return list_detached_commits(logs, old_tip, new_tip)
 
 
 def get_verified_seq(journal: Journal, objects: Repo, log: LogKey, oid: str) -> int:
@@ -355,6 +379,8 @@ def _survey_chain(
 def _is_end_in_known_chain(logs: SegmentReader, log: LogKey, tips: Sequence[Tip], end: Tip) -> bool:
     """Return whether the chain of any tip contains the entry at `end`."""
     _, seq, entry_id = end
+    if any(last > seq and not logs.objects.is_object_readable(tip) for tip, last, _ in tips):
+        return True  # git has lost the longer chain, so no fork can be proven
     return any(
         link.id == entry_id
         for tip, tip_seq, _ in tips

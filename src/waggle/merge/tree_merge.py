@@ -21,6 +21,7 @@ from waggle.git.libgit2 import Objects
 from waggle.git.locate import Repository
 from waggle.git.pack import Pack
 from waggle.git.private_refs import format_private_ref
+from waggle.git.removed_commits import RemovedCommitError, load_removed_commits
 from waggle.git.scratch import has_merge_tree, open_scratch_repository
 from waggle.git.small_packs import consolidate_small_packs
 from waggle.git.subprocess_git import ZERO_OID, MissingObjectError, TooLargeError
@@ -71,6 +72,7 @@ class MergeCache:
 
     def __init__(self, repository: Repository) -> None:
         self.objects = Objects(repository.common_dir)
+        self.store_dir = repository.store_dir
         self.trees = TreeReader(self.objects)
         self._diffs: dict[ObjectPair, TreeDiff | None] = {}
         self._complete: set[ObjectPair] = set()
@@ -197,6 +199,7 @@ class MemoryTree:
         """The changes since then, by path."""
         self._directories: set[str] = set()
         """The directories that contain those paths; each ends with `/`."""
+        self._removed_commits = load_removed_commits(cache.store_dir)
         self._history = commit.encode()
         """A digest of the commit and of the changes merged so far, which identifies the tree."""
 
@@ -216,6 +219,8 @@ class MemoryTree:
         Two insertions at the same place are both kept if the tree's came from candidates: changes
         that were merged into it, or commits with waggle's trailer.
         """
+        if after in self._removed_commits:
+            raise RemovedCommitError(after)
         return self._merge_change(before, after, keep_both_insertions)
 
     def merge_strictly(self, before: str, after: str) -> ChangesOrConflict:
@@ -227,6 +232,8 @@ class MemoryTree:
 
         Unlike `git revert`, this can remove an insertion that `merge` put next to another one.
         """
+        if after in self._removed_commits:  # its base may contain what the filter removed
+            return _WHOLE_CHANGE
         return self._merge_change(after, before, remove_insertion)
 
     def _merge_change(self, before: str, after: str, resolve: Resolver) -> ChangesOrConflict:

@@ -8,6 +8,7 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     send_check.py          detects a copied store before its log is sent
     rate_limit.py          how often each remote may be contacted
     receive.py             verifies fetched logs before accepting them
+    filtered_logs.py       continues the logs that a history filter has rewritten
     archiving.py           moves the logs of retired devices into a remote's archive
     refused_log.py         continues a log without what a host refuses
     trial_push.py          tries a candidate that a host may refuse before it joins the log

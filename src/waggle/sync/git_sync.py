@@ -47,7 +47,6 @@ from waggle.sync.sync_round import (
     ConditionalPush,
     ConditionalPushResult,
     Done,
-    LocalTips,
     Order,
     OwnLogsResult,
     Push,
@@ -364,10 +363,7 @@ class GitSync:
     def _advance_round(self, remote_sync: RemoteSync, result: ActionResult | None) -> _Job | None:
         """Advance a round with `result` until it needs a git job or is done."""
         while True:
-            tips = (
-                self._read_own_tips() if remote_sync.round.is_sending else self._read_local_tips()
-            )
-            action = remote_sync.round.next_action(result, tips)
+            action = remote_sync.round.next_action(result, remote_sync.read_pushable_tips(result))
             if isinstance(action, Receive):
                 result = self._receive_fetched(remote_sync)
             elif isinstance(action, ConditionalPush):
@@ -425,15 +421,6 @@ class GitSync:
             if all(refs.get(name) == remote_sync.mirror.refs.get(name) for name in names):
                 remote_sync.heartbeats.adopt_fetched_and_prepare_push(refs)
         return result
-
-    def _read_own_tips(self) -> LocalTips:
-        return LocalTips(self.space.journal.replica, send_check.read_own_tips(self.space))
-
-    def _read_local_tips(self) -> LocalTips:
-        """Return this store's replica id and the newest verified segment of each unforked log."""
-        logs = self.space.journal.get_all_tips(self.space.name)
-        unforked = {replica: tips[0][0] for replica, tips in logs.items() if len(tips) == 1}
-        return LocalTips(self.space.journal.replica, unforked)
 
     def _make_fetch_job(self, remote_sync: RemoteSync) -> _Job:
         ref_prefixes = [

@@ -18,10 +18,15 @@ from msgspec import Struct
 
 from waggle.git.remote import UNKNOWN_REFS_MAX, Mirror, RejectedRef, Remote, select_refs_under
 from waggle.git.remote_errors import RemoteProblem, make_remote_failure
+from waggle.git.removed_commits import record_removed_commits
 from waggle.git.subprocess_git import ZERO_OID, GitFailedError, MissingObjectError
 from waggle.logstore.archive import ArchiveReader, get_local_archive_dir
 from waggle.logstore.commit import format_log_ref, refresh_allowed_signers
-from waggle.logstore.rewritten import classify_rewrite, collect_surviving_entries
+from waggle.logstore.rewritten import (
+    classify_rewrite,
+    collect_surviving_entries,
+    list_detached_commits,
+)
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
 from waggle.logstore.tips import (
     Finding,
@@ -29,9 +34,15 @@ from waggle.logstore.tips import (
     RefusalCache,
     TipMoveBatch,
     TipUpdate,
+    get_verified_seq,
     plan_tip_update,
 )
 from waggle.store.journal import Tip
+from waggle.sync.filtered_logs import (
+    find_intact_chain,
+    find_locally_filtered_log,
+    sign_own_log_again,
+)
 from waggle.sync.refused_log import bisect_refused
 from waggle.utils.ids import is_replica_id
 from waggle.utils.sqlite import hold_lock
@@ -49,6 +60,7 @@ KINDS = get_args(FindingKind)
 CUT_MARKER = "parts were cut out of this log there; they stay out"
 """Stored with a refusal and compared later, so it must not change. Users see `CUT_EXPLANATION`."""
 CUT_EXPLANATION = "parts of this log were removed from the remote, so it is not pushed there again"
+_SIGNED_AGAIN = "history was rewritten, so this log was signed again without its old commits"
 Disposition = Literal["kept", "replaced", "cut"]
 """What to do with a remote's copy of a log. An unverifiable one is `kept` for inspection."""
 
@@ -95,6 +107,7 @@ def verify_and_accept_logs(
     if mirror.waiting:
         verifier.findings.append(_make_deferred_finding(remote, mirror.waiting))
     with hold_lock(space.store_dir, "seal"):
+        verifier.follow_local_filter()
         archives = _Archives(space, mirror.get_refs_under(remote.get_archive_dir(space.name)))
         verifier.verify_archived_logs(archives.remote_logs, hidden)
         if archives.local_logs != archives.remote_logs:  # a clone may have archived logs here
@@ -224,11 +237,17 @@ class _MirrorVerifier:
     def own_replica(self) -> str:
         return self.space.journal.replica
 
+    def follow_local_filter(self) -> None:
+        """Apply a filter that ran in this clone to the logs that this store has written."""
+        for name in sorted(self.own_replicas):
+            if copy := find_locally_filtered_log(self.space, name):
+                self._handle_unverified_copy(name, copy)
+
     def verify_archived_logs(self, logs: Mapping[str, str], hidden: Collection[str]) -> None:
         """Verify the archived logs that are not at their tips already, and accept what verifies.
 
         Nobody can replace a log in an archive, so a bad copy there does not stop the log from being
-        pushed to its own ref.
+        pushed to its own ref, unless parts were cut out of it.
         """
         if not logs:
             return
@@ -244,6 +263,8 @@ class _MirrorVerifier:
             if (acceptable_tip := truncated_tips.get(name, oid)) is not None:
                 seq = max((seq for _, seq, _ in tips.get(name, ())), default=0)
                 update, was_refused = self._verify_chain(name, acceptable_tip)
+                if update.status == "stopped" and update.final and not was_refused:
+                    self._handle_unverified_copy(name, acceptable_tip)
                 self._accept_verified(name, acceptable_tip, update, seq, was_refused=was_refused)
         self.moves.flush()  # the log's own ref is compared with these tips
 
@@ -310,7 +331,10 @@ class _MirrorVerifier:
             disposition = "cut" if update.findings[0].what == CUT_MARKER else "kept"
         elif update.status == "stopped" and (update.final or not update.findings):
             # If git has lost what it just fetched, nothing is known about the remote's ref.
-            disposition = self._decide_disposition(name, oid)
+            disposition = self._handle_unverified_copy(name, oid)
+        elif update.status == "behind" and (detached := self._list_detached_since(name, oid)):
+            record_removed_commits(self.space.store_dir, detached)
+            disposition = "replaced"
         if disposition == "kept":
             self._accept_verified(name, oid, update, seq, was_refused=was_refused)
             is_refused = any(finding.kind == "refused" for finding in update.findings)
@@ -355,23 +379,48 @@ class _MirrorVerifier:
             return TipUpdate(status="stopped", findings=(earlier_refusal,), final=True), True
         return plan_tip_update(self.space.journal, self.logs, (self.space.name, name), oid), False
 
-    def _decide_disposition(self, name: str, oid: str) -> Disposition:
-        """Decide what to do on the remote with a log ref that does not verify.
+    def _list_detached_since(self, name: str, oid: str) -> set[str]:
+        """Return what an earlier chain of our own log attaches and the current one does not."""
+        journal = self.space.journal
+        log = (self.space.name, name)
+        if name != self.own_replica or get_verified_seq(journal, self.space.objects, log, oid):
+            return set()
+        return list_detached_commits(self.logs, oid, journal.get_tips(*log)[0][0])
 
-        Our own log replaces anything except a copy of itself with parts cut out. Another replica's
-        log replaces only a copy of itself without signatures, because we cannot know what its owner
-        intended.
+    def _handle_unverified_copy(self, name: str, oid: str) -> Disposition:
+        """Follow a filter that has produced `oid`, if any, and return what to do on the remote.
+
+        Our own log replaces anything except a copy of itself with entries or files cut out. Another
+        replica's log replaces only a copy of itself without signatures, because we cannot know what
+        its owner intended.
         """
         tips = self.space.journal.get_tips(self.space.name, name)
         if len(tips) != 1:
             return "replaced" if name == self.own_replica and not tips else "kept"
-        comparison = classify_rewrite(self.logs, tips[0][0], oid)
-        if comparison == "cut":
-            if name == self.own_replica:
-                log = (self.space.name, name)
-                self.cut_log = name, collect_surviving_entries(self.logs, tips[0][0], oid, log)
-            return "cut"
-        return "replaced" if comparison == "bare" or name in self.own_replicas else "kept"
+        tip = tips[0][0]
+        intact = find_intact_chain(self.space, name, tips[0], oid)
+        comparison = classify_rewrite(self.logs, intact, oid) if intact else "other"
+        if intact is None or comparison == "other":
+            return "replaced" if name in self.own_replicas else "kept"
+        if name == self.own_replica:
+            signed = sign_own_log_again(self.space, tips[0], intact, oid)
+            if signed not in {None, tip}:
+                self.findings.append(
+                    Finding(replica=name, seq=tips[0][1], what=_SIGNED_AGAIN, kind="rewound")
+                )
+            if signed is not None:
+                return "replaced"
+        if intact != tip:
+            return "cut"  # this clone has no signed copy to push
+        if comparison == "bare":
+            return "replaced"
+        record_removed_commits(
+            self.space.store_dir, {tip, *list_detached_commits(self.logs, tip, oid)}
+        )
+        if name == self.own_replica:
+            log = (self.space.name, name)
+            self.cut_log = name, collect_surviving_entries(self.logs, tip, oid, log)
+        return "cut"
 
 
 _SegmentSpan = tuple[str, int, int]
@@ -467,7 +516,7 @@ def _update_replica_refs(
         if archived.get(replica) == tip and current in {None, tip}:
             if current:
                 redundant[name] = current
-        elif current != tip:
+        elif current != tip and space.objects.is_object_readable(tip):
             moves.append((name, tip, current))
     space.objects.refs.compare_and_swap_all(moves)
     _delete_unchanged_refs(space.objects, redundant)

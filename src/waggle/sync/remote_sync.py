@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cached_property
 
 from msgspec.structs import replace
 
 from waggle.git.remote import Mirror, Remote, load_mirror
+from waggle.git.removed_commits import load_removed_commits
 from waggle.logstore.tips import Finding
 from waggle.space import LocalSpace
 from waggle.sync.heartbeats import GitHeartbeatSync
 from waggle.sync.receive import ReceiveResult
 from waggle.sync.replication_status import RemoteStatus, read_raw_remote_statuses
-from waggle.sync.send_check import ConditionalSend, list_own_replicas, prepare_conditional_send
-from waggle.sync.sync_round import SyncRound
+from waggle.sync.send_check import (
+    ConditionalSend,
+    list_own_replicas,
+    prepare_conditional_send,
+    read_own_tips,
+)
+from waggle.sync.sync_round import ActionResult, LocalTips, OwnLogsResult, SyncRound
 
 
 class RemoteSync:
@@ -45,6 +52,29 @@ class RemoteSync:
     def only_sends(self) -> bool:
         """Whether this is a send that has not needed a fetch."""
         return self.round.order == "send_only" and self.round.is_sending
+
+    def read_pushable_tips(self, result: ActionResult | None) -> LocalTips:
+        """Return the tips of the unforked logs that the round may push after `result`.
+
+        A history filter may have pruned a log, or cut something out of it that must stay out.
+        """
+        space = self._space
+        if self.round.is_sending:
+            tips = read_own_tips(space)
+        else:
+            logs = space.journal.get_all_tips(space.name)
+            tips = {replica: ends[0][0] for replica, ends in logs.items() if len(ends) == 1}
+        on_remote: Mapping[str, str] = self.round.remote_tips
+        if isinstance(result, (OwnLogsResult, ReceiveResult)):
+            on_remote = result.remote_tips
+        removed = load_removed_commits(space.store_dir)
+        pushable = {
+            replica: oid
+            for replica, oid in tips.items()
+            if on_remote.get(replica) == oid
+            or (oid not in removed and space.objects.is_object_readable(oid))
+        }
+        return LocalTips(space.journal.replica, pushable)
 
     def prepare_conditional_send(self) -> ConditionalSend | None:
         """Prepare a push that is its own check, if that is possible."""

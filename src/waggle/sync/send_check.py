@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from waggle.logstore.commit import LostSegmentError, PreparedTip
 from waggle.logstore.tips import get_verified_seq
 from waggle.space import LocalSpace
+from waggle.sync.filtered_logs import find_locally_filtered_log
 from waggle.sync.replication_status import RemoteStatus
 from waggle.sync.sync_round import OwnLogsResult
 from waggle.view.trust import load_decisions
@@ -110,8 +111,9 @@ def check_own_logs(
         space, own, previous_tips
     )
     may_be_archived = has_archive and own not in listed_tips
+    was_filtered = find_locally_filtered_log(space, own) is not None
     return OwnLogsResult(
         remote_tips=listed_tips,
         diverged=unknown,
-        needs_fetch=own in unknown or was_rolled_back or may_be_archived,
+        needs_fetch=own in unknown or was_rolled_back or may_be_archived or was_filtered,
     )

@@ -215,15 +215,11 @@ def test_locally_rewritten_history_is_restored_by_the_next_sync(
     space_a = world.open_space(space_a.repository)
     rewrite_history(world, space_a)
     world.add_task(space_a, "after")
-    for work in (
-        space_a.commit_journal,
-        space_a.rebuild_view,
-        lambda: list(space_a.get_accepted_entries().iter_links(space_b.replica)),
-    ):
-        with pytest.raises(WaggleError) as caught:
-            work()
-        assert caught.value.code == "damaged"
-        assert "waggle sync" in caught.value.next_step
+    with pytest.raises(WaggleError) as caught:
+        space_a.commit_journal()
+    assert caught.value.code == "damaged"
+    assert "waggle sync" in caught.value.next_step
+    assert space_a.rebuild_view() == 4, "the unsigned copies have the verified entries"
     assert space_a.get_distrusted_replicas() == frozenset(), "asked before every fetch"
     report = sync(space_a, make_remote(hub))
     assert get_only_remote(report).trouble is None

@@ -106,7 +106,7 @@ def test_filtered_content_stays_removed_and_the_rest_syncs(world: World, hub: Pa
     assert get_only_remote(sync(space_b, make_remote(hub))).untaken == ()
     world.add_task(space_a, "after")
     report = sync(space_a, make_remote(hub))
-    assert report.was is not None, "its log cannot be pushed unchanged"
+    assert report.was is None, "its entries are unchanged, so it keeps its id"
     assert (get_only_remote(report).own, get_only_remote(report).trouble) == (3, None)
     late = clone(world, hub, "late")
     for space in (space_b, space_a, late):

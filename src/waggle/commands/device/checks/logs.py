@@ -19,6 +19,7 @@ from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.segment import ENTRIES_FILE
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.commit import format_log_ref
+from waggle.logstore.rewritten import read_local_copy
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader
 from waggle.utils.clock import is_in_future, timestamp_to_millis
 from waggle.utils.text import format_count
@@ -81,9 +82,19 @@ def check_ref(device: DeviceState) -> Diagnoses:
             )
             yield make_warning("forked", message, hint)
         for replica, oid, _ in tips:
-            if replica not in forked and archived.get(replica) != oid:
+            if replica in forked or archived.get(replica) == oid:
+                continue
+            if not _has_only_filtered_copy(device, space, replica):  # see `check_objects`
                 name = format_log_ref(space, replica)
                 yield from _diagnose_ref(device, name, oid, refs.get(name))
+
+
+def _has_only_filtered_copy(device: DeviceState, space: str, replica: str) -> bool:
+    """Return whether git has lost a log's signed commits, but has a copy with all its entries."""
+    tip = device.journal.get_tips(space, replica)[0]
+    if device.objects.is_object_readable(tip[0]):
+        return False
+    return bool(read_local_copy(SegmentReader(device.objects), (space, replica), tip))
 
 
 def _diagnose_ref(device: DeviceState, name: str, tip: str, ref: str | None) -> Diagnoses:
@@ -133,6 +144,14 @@ def check_objects(device: DeviceState) -> Diagnoses:
     for space in device.spaces:
         for replica, tip, _ in device.list_verified_log_tips(space):
             owner = "this device" if replica == device.journal.replica else replica[:12]
+            if _has_only_filtered_copy(device, space, replica):
+                message = f"{space}: the log of {owner} was rewritten, but its entries are intact"
+                if replica == device.journal.replica:
+                    yield make_error("objects", message, "`waggle sync` signs it again.")
+                else:
+                    hint = "New clones ignore it until `waggle sync` on that device signs it again."
+                    yield make_warning("objects", message, hint)
+                continue
             try:
                 for count, (oid, _) in enumerate(logs.walk_backward(tip), start=1):
                     device.objects.read_file(oid, ENTRIES_FILE)
