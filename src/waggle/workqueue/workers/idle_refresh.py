@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.git.removed_commits import load_removed_commits
 from waggle.space import LocalSpace
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.view.accepted_vector import join_accepted_head_ids
@@ -69,7 +70,7 @@ def refresh_unless_current(
 
 
 def _hash_inputs(space: LocalSpace) -> str:
-    """Return a hash of the accepted entries, the trusted devices and the queue's settings."""
+    """Return a hash of the accepted entries, trusted devices, settings and removed commits."""
     db = space.refresh_view()
     inputs = (
         space.name,
@@ -77,6 +78,7 @@ def _hash_inputs(space: LocalSpace) -> str:
         join_accepted_head_ids(db),
         sorted(get_trusted_replicas(db, space.replica)),
         load_settings(space.store_dir),
+        sorted(load_removed_commits(space.store_dir)),
     )
     return blake2b(msgspec.json.encode(inputs), digest_size=32).hexdigest()
 
