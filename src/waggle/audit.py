@@ -18,6 +18,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.private_refs import list_private_refs
+from waggle.git.removed_commits import RemovedCommitError, load_removed_commits
 from waggle.git.subprocess_git import MissingObjectError, TooLargeError
 from waggle.log.chain import Head, Link, Refusal, make_initial_head, parse_lines_until_invalid
 from waggle.log.entry import Body
@@ -198,6 +199,7 @@ class _Verifier:
             space.view.db, frozenset(space.config.operators)
         )
         self.wall_ms = space.runtime.now_ms()
+        self.removed_commits = load_removed_commits(space.store_dir)
         self.report = Audit(space=space.name)
         self.future_entries: dict[str, tuple[int, int]] = {}
         """For each log, its first entry with a future timestamp and the number of such entries."""
@@ -370,7 +372,9 @@ class _Verifier:
     def _report_unsent_commits(self) -> None:
         """Report candidate commits that no segment includes because their base is unpushed."""
         for (replica, commit), seq in self.pending_commits.items():
-            if replica == self.journal.replica:
+            if commit in self.removed_commits:
+                self.report.add(replica, seq, RemovedCommitError(commit).message, "note")
+            elif replica == self.journal.replica:
                 self._report_missing_commit_objects(replica, seq, commit)
             else:
                 reason = f"its commit {commit[:12]} is only on the device that created it"

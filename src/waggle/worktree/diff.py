@@ -18,6 +18,7 @@ from waggle.catalog.tools import TOOLS
 from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.git.removed_commits import load_removed_commits
 from waggle.utils.globs import filter_protected_paths
 from waggle.utils.model import Model
 from waggle.utils.parsing import (
@@ -112,6 +113,8 @@ def format_change_size(repository: Repository, base: str | None, commit: str) ->
 
 def format_diff_for_prompt(repository: Repository, before: str, after: str) -> str:
     """Return a diff for an agent's prompt, truncated if it is long, or "" if it is unreadable."""
+    if after in load_removed_commits(repository.store_dir):
+        return ""  # the agent would restore what a history filter has removed
     with contextlib.suppress(WaggleError):  # the agent then works without the diff
         text = commits.run_diff_tree(repository, before, after, "-p", "-M").decode(errors="replace")
         return (
