@@ -131,9 +131,22 @@ def test_branch_is_rebuilt_only_if_it_conflicts(device: Device, forge: MemoryFor
     device.reconcile_cleanly()
     forge.push_commit("main", "other", "text\n")
     assert device.reconcile_cleanly() == []
+    pull = get_only_pull(forge)
+    landed = f"Another candidate\n\nWaggle-Result: {'a' * 64}"
+    forge.repository.commit("main", {"list": "one\ntheirs\n"}, landed)
+    settle(device)
+    assert read_branch_file(device, pull.branch, "list") == "one\ntheirs\nours"
+
+
+def test_a_persons_insertion_at_the_same_place_conflicts(
+    device: Device, forge: MemoryForge
+) -> None:
+    forge.push_commit("main", "list", "one\n")
+    publish_for_new_issues(device, {"list": "one\nours\n"})
+    device.reconcile_cleanly()
     forge.push_commit("main", "list", "one\ntheirs\n")
     settle(device)
-    assert read_branch_file(device, get_only_pull(forge).branch, "list") == "one\ntheirs\nours"
+    assert read_status(forge, get_only_pull(forge)) == "conflicts with main"
 
 
 def test_change_to_ci_files_is_not_pushed(device: Device, forge: MemoryForge) -> None:
