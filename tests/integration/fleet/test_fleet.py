@@ -167,7 +167,7 @@ def test_scenario_depends_only_on_its_seed(tmpfs_path: Path) -> None:
 
 def keep_overwritten_log(patch: pytest.MonkeyPatch) -> None:
     """Leave someone else's commit in place of the device's own log."""
-    patch.setattr(_MirrorVerifier, "_decide_disposition", lambda *_: "kept")
+    patch.setattr(_MirrorVerifier, "_handle_unverified_copy", lambda *_: "kept")
 
 
 def sign_unchecked(patch: pytest.MonkeyPatch) -> None:
@@ -184,6 +184,7 @@ def sign_unchecked(patch: pytest.MonkeyPatch) -> None:
 def stop_at_a_filtered_clone(patch: pytest.MonkeyPatch) -> None:
     """Mistake a commit that a history filter rewrote for a segment from a copy of this device."""
     patch.setattr(JournalCommitter, "_is_own_segment", lambda *_: True)
+    patch.setattr(_MirrorVerifier, "follow_local_filter", lambda *_: None)
 
 
 def hide_the_future(patch: pytest.MonkeyPatch) -> None:
