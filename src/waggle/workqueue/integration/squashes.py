@@ -37,12 +37,14 @@ class SquashFinder(Struct, frozen=True):
         `since` maps the candidates to look for to a commit whose history need not be searched.
         Every later commit is searched, because a revert hides the change from the tip.
         """
+        if not self.history.foreign_parents:
+            return {}
+        pending = [self.queue.candidates[item] for item, start in since.items() if start != tip]
+        self.merge_cache.prefetch_diffs((item.base, item.commit) for item in pending)
+        since = {item.id: since[item.id] for item in pending if self._list_paths(item)}
         found: dict[str, str] = {}
         finished_tasks: set[str] = set()
         wanted_by_commit = self._group_by_unsearched_commit(tip, since)
-        if wanted_by_commit:
-            candidates = map(self.queue.candidates.__getitem__, since)
-            self.merge_cache.prefetch_diffs((item.base, item.commit) for item in candidates)
         for commit, parent in self.history.foreign_parents.items():
             wanted = [
                 candidate
@@ -62,8 +64,6 @@ class SquashFinder(Struct, frozen=True):
         git = open_common_git(self.repository)
         groups: dict[str, list[QueuedCandidate]] = {}
         for start, ids in group_pairs((start, item) for item, start in since.items()).items():
-            if start == tip or not history.foreign_parents:
-                continue
             unsearched = git.run_text("rev-list", "--ignore-missing", tip, f"^{start}").split()
             for commit in history.foreign_parents.keys() & unsearched:
                 groups.setdefault(commit, []).extend(
@@ -149,6 +149,6 @@ class SquashFinder(Struct, frozen=True):
     def _adds(self, commit: str, parent: str, before: str, after: str) -> bool:
         """Return whether `commit` has the change from `before` to `after`, but `parent` has not."""
         create_tree = self.merge_cache.create_memory_tree
-        if create_tree(commit).merge(before, after) != ():
+        if create_tree(commit).merge_strictly(before, after) != ():
             return False
-        return not parent or create_tree(parent).merge(before, after) != ()
+        return not parent or create_tree(parent).merge_strictly(before, after) != ()

@@ -57,14 +57,14 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     def list_doubts(self) -> dict[str, LandingDoubt]:
         """Return the tasks on the branch whose change may have landed before, with the reason."""
         candidates = self.queue.candidates
-        merged = {candidates[item].task for item in self.branch.candidates}
-        return {
-            candidates[item].task: doubt
-            for item, doubt in self.queue.in_doubt.items()
-            if candidates[item].task in merged
-            # One that never started to land and cannot be merged says nothing about its successor.
-            if doubt.started_at or item not in self.review_branch.excluded
-        }
+        merged = {candidates[item].task: item for item in self.branch.candidates}
+        doubts = {}
+        for item, doubt in self.queue.in_doubt.items():
+            task = candidates[item].task
+            # A started landing also holds back a rebased version of its candidate.
+            if task in merged and (merged[task] == item or doubt.started_at):
+                doubts[task] = doubt
+        return doubts
 
     def list_notices(self) -> dict[str, str]:
         """Return why tasks wait for a person, other than for a review or an answer, by task."""

@@ -146,8 +146,8 @@ class TargetQueueLoader(Struct, frozen=True):
             return _withhold(task, reason, needs_person=False)
         return _withhold(
             task,
-            f"{name} landed, but {target.name} no longer has its commit or its change. {offer}; "
-            f"`waggle task remove {shorten_id(task.id)}` dismisses this",
+            f"{name} landed, but {target.name} no longer has its commit, and its change was not "
+            f"found there. {offer}; `waggle task remove {shorten_id(task.id)}` dismisses this",
         )
 
     def _record(self, bodies: Iterable[Body]) -> bool:

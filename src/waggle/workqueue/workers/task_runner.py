@@ -388,6 +388,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
             if (
                 not is_unfinished
+                or (run.base and not self.space.objects.is_object_readable(run.base))
                 or f"{local_replica}/{run.name}" in resumed
                 or rebased.get(run.slot) != plan.rebases
                 or revisions.get((task.id, local_replica, run.slot))
