@@ -45,9 +45,23 @@ def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
     targets = load_targets(context.space, tasks).by_task
     names = [targets[task] for task in tasks if targets.get(task)]
     names += [status.onto for status in statuses if not status.tasks.keys().isdisjoint(tasks)]
+    snapshots = [_rebuild_or_warn(context, name) for name in dict.fromkeys(names or [""])]
+    return snapshots[0]
+
+
+def refresh_rewritten_targets(context: Context) -> None:
+    """Refresh each queue whose target, as this clone last fetched it, has lost commits."""
+    objects = context.space.objects
+    oldest_first = reversed(status_cache.list_statuses(context.space.store_dir))
+    for status in {status.onto: status for status in oldest_first}.values():
+        commit = objects.refs.get(status.ref) if status.ref and status.landed else None
+        if commit and commit != status.base and not objects.is_ancestor(status.base, commit):
+            _rebuild_or_warn(context, status.onto)
+
+
+def _rebuild_or_warn(context: Context, name: str) -> Snapshot | None:
     try:
-        snapshots = [rebuild_queue_snapshot(context, name) for name in dict.fromkeys(names or [""])]
+        return rebuild_queue_snapshot(context, name)
     except WaggleError as error:
         context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None
-    return snapshots[0]

@@ -13,6 +13,8 @@ def test_a_removed_change_holds_its_dependents_until_it_is_offered_again(team):
     first = team.add_task("first")
     team.work("--land")
     team.push_as_colleague(DROP)
+    team.git("fetch", "-q")
+    assert team.read_notices().keys() == {"first"}
     team.add_task("dependent", "--depends", first)
     team.add_task("other")
     team.work("--land")

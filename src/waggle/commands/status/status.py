@@ -39,6 +39,7 @@ from waggle.commands.status.summary import (
     count_race_tasks,
     list_unvoted_candidates,
 )
+from waggle.commands.status_refresh import refresh_rewritten_targets
 from waggle.commands.verdict_text import format_choices, format_finding, format_label
 from waggle.commands.worker.summary import (
     TITLE_CHARS_MAX,
@@ -235,6 +236,7 @@ def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
 def status(context: Context) -> StatusShape:
     """Show progress and what needs your attention."""
     sync_shared_files(context)
+    refresh_rewritten_targets(context)
     space, db = context.space, context.space.refresh_view()
     head = space.journal.get_head(space.name)[0]
     patterns = [
@@ -329,7 +331,7 @@ def _find_latest_race(context: Context) -> LatestRace | None:
 
 
 def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
-    """Return the remotes as of the last sync, so that `status` never waits for the network."""
+    """Return the remotes as of the last sync, without contacting them."""
     return [
         RemoteShape(
             name=name,

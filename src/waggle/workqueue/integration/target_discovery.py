@@ -90,17 +90,19 @@ def derive_targets(
             fitting = existing
         is_own = all(get_writer_replica(item.author) == space.replica for item in group)
         if is_workers_choice and is_own and target.remote:
-            fitting = fitting & _list_used_targets(space.store_dir, target.remote)
+            used = list_used_targets(space.store_dir, target.remote)
+            # A branch that was deleted since may have contained the base too.
+            fitting = (fitting & used) | (used - existing)
         onto = _choose_branch(fitting, "" if is_workers_choice else default)
         entries.append(TargetAssign(task=task, onto=onto))
     return entries
 
 
-def _list_used_targets(store_dir: str, remote: str) -> set[str]:
+def list_used_targets(store_dir: str, remote: str) -> set[str]:
     """Return the branches of `remote` that any command in this clone has had as its target."""
     seen = remote_branches.load_seen_branches(store_dir)
     names = {ref.removeprefix(f"refs/remotes/{remote}/") for ref in seen}
-    if primary := load_settings(store_dir):
+    if (primary := load_settings(store_dir)) and primary.onto:
         names.add(primary.onto)
     return names.union(list_further_targets(store_dir))
 

@@ -220,6 +220,7 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,
         searched=searched,
+        ref=snapshot.target.ref,
         is_stale=snapshot.target.is_stale,
         tasks={
             task: status_cache.CachedTask(

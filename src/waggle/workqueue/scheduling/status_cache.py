@@ -55,6 +55,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """The candidates that no commit up to `base` introduces. None from earlier versions."""
     is_stale: bool = False
     """Whether fetching the target had failed."""
+    ref: str = ""
+    """The local ref that held `base`."""
 
 
 def select_races_outside_queue(

@@ -117,10 +117,15 @@ class TargetQueueLoader(Struct, frozen=True):
         if not candidates:
             return {}
         derived = dict.fromkeys((candidate.task for candidate in candidates), "")
-        if find_default_branch(repository, target.remote) != target.name:
-            with suppress(NotFoundError):  # most of an older store's work has landed there
-                _, _, on_default = self._observe_branch(queue, "")
-                derived |= {task: on_default.targets.get(task, "") for task in derived}
+        others = {find_default_branch(repository, target.remote)}
+        if target.remote:
+            others |= target_discovery.list_used_targets(repository.store_dir, target.remote)
+        for name in sorted(others - {target.name}):  # an older store's work may have landed there
+            with suppress(NotFoundError):  # that branch is gone
+                _, _, observed = self._observe_branch(queue, name)
+                derived = {
+                    task: derived[task] or observed.targets.get(task, "") for task in derived
+                }
         candidates = [candidate for candidate in candidates if not derived[candidate.task]]
         entries = target_discovery.derive_targets(
             self.space, target, queue, candidates, self.environ

@@ -24,7 +24,7 @@ from waggle.state.branch import (
 )
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.verdict import format_failing
-from waggle.utils.clock import make_timestamp
+from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.bisection import Culprit, TreeToTest, find_next_bisect_step
@@ -115,7 +115,8 @@ class BranchTester:
         """The last tip that could not land, and the reason."""
         self._retry_landing_ms = 0
         self._landing_delay_s = RETRY_DELAY_S
-        self._started_at = make_timestamp(space.runtime.now_ms())
+        self._settled_ms = space.runtime.now_ms()
+        """A landing without an outcome that started after this may still be under way."""
         self._warn_once = cache(partial(notify, "warning"))
         self._context = context
         self._notify = notify
@@ -137,7 +138,7 @@ class BranchTester:
         if landable.branch.commits and landable.tip == tip:
             return reason
         for task, doubt in snapshot.list_doubts().items():
-            if reason or doubt.started_at < self._started_at:  # or else it may be under way
+            if timestamp_to_millis(doubt.started_at) <= self._settled_ms:
                 return f"task {shorten_id(task)}: {snapshot.list_notices()[task]}"
         return None
 
@@ -386,6 +387,8 @@ class BranchTester:
                 self._wakeup.set()
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
+            if error.code != "busy":
+                self._settled_ms = self.space.runtime.now_ms()
             self._retry_landing_ms = self.space.runtime.now_ms() + int(self._landing_delay_s * 1000)
             self._landing_delay_s = min(2 * self._landing_delay_s, LANDING_DELAY_S_MAX)
             return
