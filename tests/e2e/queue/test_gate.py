@@ -210,6 +210,9 @@ def test_a_candidate_that_shadows_a_test_of_the_target_is_not_pushed(project: Pr
     project.change({"tests/test_app.py": write_test(CHECK) + methods[0]})
     (done,) = project.run_queue()["results"]
     project.commit({"tests/test_app.py": write_test(CHECK) + methods[1]})
+    assert "Left out until an agent rebases them: 1" in project.waggle("land").out
+    elsewhere = write_test(CHECK).replace("    def ", f"{methods[1]}    def ", 1)
+    project.commit({"tests/test_app.py": elsewhere})
     for arguments in ((), (done["result"], "--as", "pr")):
         assert "tests" in project.expect_error("land", *arguments)[1]["message"]
     assert not project.git("branch", "--list", "pr")

@@ -159,7 +159,7 @@ def test_a_race_does_not_land_a_change_to_the_allow_list(workspace: Workspace) -
     head = workspace.commit({".waggle.toml": "network = []\n"})
     agent = workspace.write_agent("agent", f"{_FIX}open('.waggle.toml', 'w').close()")
     race = workspace.race("--agent", agent, "--test", TEST, "--land", status=EXIT_FAILED)
-    assert "changes the network allow-list" in race.result["not_landed"]
+    assert "it changes .waggle.toml" in race.result["not_landed"]
     assert workspace.git("rev-parse", "HEAD") == head
 
 

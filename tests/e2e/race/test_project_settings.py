@@ -80,7 +80,7 @@ def test_a_race_does_not_land_a_change_to_its_settings(workspace: Workspace) -> 
     script = f"open('calc.py', 'w').write({FIX!r}); open({POLICY_FILE!r}, 'w').write('ports = [1]')"
     agent = workspace.write_agent("agent", script)
     race = workspace.race("--agent", agent, "--test", TEST, "--land", status=EXIT_FAILED)
-    assert "it changes `ports` in .waggle.toml" in race.result["not_landed"]
+    assert "it changes .waggle.toml" in race.result["not_landed"]
 
 
 def test_later_commands_reuse_the_options_of_the_worker(

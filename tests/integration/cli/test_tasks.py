@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 from tests.support.race.workspace import Workspace
 
+from waggle.errors import EXIT_FAILED
+
 TAKEN = 13
 
 
@@ -201,7 +203,7 @@ def test_two_different_done_candidates_conflict(task_store: Workspace) -> None:
 def test_removal_does_not_discard_unseen_edit(task_store: Workspace) -> None:
     task = add_task(task_store, "x")
     task_store.json("task", "edit", task, "--note", "half done", "--as", "ann")
-    kept = task_store.json("task", "remove", task, "--as", "bob")["task"]
+    kept = task_store.json("task", "remove", task, "--as", "bob", status=EXIT_FAILED)["task"]
     assert kept["removed"] is False
     assert "ann" in kept["notes"][0]
     assert list_ready_titles(task_store) == ["x"]

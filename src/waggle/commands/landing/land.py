@@ -11,7 +11,12 @@ from msgspec.structs import replace
 
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import send_own_log, sync_and_get_next_delay
-from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
+from waggle.commands.landing.output import (
+    BranchShape,
+    build_branch_model,
+    format_branch_status,
+    list_conflicting_candidates,
+)
 from waggle.commands.landing.suites import build_tests_and_run_baseline, open_hook_environments
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
@@ -146,6 +151,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """The tasks that do not start or land until a person acts."""
     other_targets: dict[str, int] = msgspec.field(default_factory=dict)
     """The number of tasks that have yet to land on each other branch."""
+    awaiting_rebase: int = 0
+    """The number of candidates that did not land because they conflict or break the tests."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -178,6 +185,9 @@ def _format_landed(result: Landed) -> Iterator[str]:
     if result.awaiting_review:
         waiting = format_count(result.awaiting_review, "candidate")
         yield f"Still waiting for review: {waiting}. See `waggle status`."
+    if result.awaiting_rebase:
+        waiting = format_count(result.awaiting_rebase, "candidate")
+        yield f"Left out until an agent rebases them: {waiting}. `waggle work` does that."
     if result.in_pull_requests:
         waiting = format_count(result.in_pull_requests, "candidate")
         yield f"Waiting for pull requests to be merged: {waiting}. See `waggle status`."
@@ -297,6 +307,7 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         remote=snapshot.target.remote,
         already_failing=snapshot.already_failing,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
+        awaiting_rebase=len(list_conflicting_candidates(snapshot)),
     )
 
 

@@ -174,7 +174,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         tested=snapshot.has_passing_tip,
         results=results,
         taken_back=list(branch.reverted),
-        unfit=_list_conflicting_candidates(snapshot),
+        unfit=list_conflicting_candidates(snapshot),
         stuck=branch.blocked_reason,
         tasks=unfinished,
         counts={state: counts[state] for state in STATES if counts[state]},
@@ -231,7 +231,7 @@ def _build_task_status_model(
     )
 
 
-def _list_conflicting_candidates(snapshot: Snapshot) -> list[ExcludedCandidate]:
+def list_conflicting_candidates(snapshot: Snapshot) -> list[ExcludedCandidate]:
     """Return the candidates of unfinished tasks that merge into neither branch, oldest first."""
     queue, reasons = snapshot.queue, snapshot.review_branch.excluded
     conflicting = sorted(
