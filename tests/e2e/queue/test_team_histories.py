@@ -12,7 +12,7 @@ from tests.support.soak import IS_SOAK
 from waggle.errors import EXIT_FAILED
 
 BRANCHES = ("main", RELEASE)
-ROUNDS = 6
+ROUNDS = 5
 DEVICES_MAX = 3
 
 
@@ -27,7 +27,7 @@ class TeamHistory:
         self.unrecorded = set()
         """The changes whose lander was killed after its push, and that nobody has seen since."""
 
-    def play_round(self):
+    def play_round(self, delivery=None, edit=None):
         team, choose = self.team, self.random.choice
         if len(team.devices) < DEVICES_MAX and self.random.random() < 0.4:
             self.device = team.add_device(*choose(((), ("--depth=1",))))
@@ -38,9 +38,10 @@ class TeamHistory:
             name = f"change{len(self.targets)}"
             self.targets[name] = self.branch
             team.add_task(name, *choose(((), ("--onto", self.branch))), cwd=self.device)
-        delivery = choose((self.work, self.work_and_land, self.land, self.squash, self.kill))
+        deliveries = (self.work, self.work_and_land, self.land, self.squash, self.kill)
+        delivery = delivery or choose(deliveries)
         delivery()
-        edit = choose((self.revert, self.drop, self.drop, self.reword, self.rebase))
+        edit = edit or choose((self.revert, self.drop, self.drop, self.reword, self.rebase))
         if delivery == self.squash and edit == self.drop:
             self.work()  # nobody can know of a squash that is erased before any device fetches it
         if self.git("rev-parse", self.branch) != team.start_commit:
@@ -125,6 +126,7 @@ def test_no_change_lands_twice_or_elsewhere_or_vanishes_unnoticed(team, seed):
     history = TeamHistory(team, seed)
     for _ in range(ROUNDS):
         history.play_round()
+    history.play_round(history.kill, history.drop)  # chance alone rarely gives this pair
     history.device = team.add_device("--depth=1")
     for branch in BRANCHES:
         history.branch = branch
