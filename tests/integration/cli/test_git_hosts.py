@@ -134,7 +134,8 @@ def test_refused_workflow_holds_back_nothing_and_follows_once_it_is_allowed(
 ) -> None:
     install_hook(hub, WORKFLOW_RULE)
     worked = run_worker(workspace, {WORKFLOW: "on: push", "notes.txt": "fine"}, status=10)
-    assert "stay on this device" in worked.out + worked.err
+    assert "without `workflows` permission" in worked.out
+    assert WORKFLOW not in workspace.git("rev-list", "--objects", "--all", cwd=hub)
     second = clone_device(workspace, hub)
     device = workspace.json("init")["replica"]
     workspace.json("members", "trust", device, "--reason", "the worker", cwd=second)
