@@ -9,6 +9,7 @@ task_lists.py        lists and counts of tasks
 duplicate_titles.py  tasks with similar titles
 default_task.py      the task to use when a caller names none
 agent_names.py       agent names that could mean several candidates
+assignees.py         whether an agent may start a task now
 claims.py            who is working on which task
 runs.py              agents' attempts and their checkpoints
 remarks.py           review comments that sent candidates back

@@ -42,6 +42,8 @@ class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
     lease_s: ClaimLeaseSeconds
     over: SupersededIds = ()
     """The claims on the task that this one explicitly takes over, usually expired ones."""
+    placeholder: bool = False
+    """Whether an import wrote it in the assignee's name, so that nobody is working yet."""
 
 
 class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -69,12 +71,12 @@ class ClaimFold:
     """The fold of claims. See view/view.py for the contract of a fold."""
 
     name = "claims"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (TaskClaim, TaskRenew, TaskRelease)
     schema = """
 CREATE TABLE task_claim(id TEXT PRIMARY KEY, task TEXT NOT NULL, by TEXT NOT NULL,
   at INTEGER NOT NULL, ends_ms INTEGER NOT NULL, taken_over INTEGER NOT NULL,
-  released INTEGER NOT NULL) WITHOUT ROWID;
+  released INTEGER NOT NULL, placeholder INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX claim_task ON task_claim(task, ends_ms) WHERE released = 0;
 CREATE INDEX claim_live ON task_claim(ends_ms) WHERE released = 0;
 CREATE INDEX claim_by ON task_claim(by, ends_ms) WHERE released = 0;
@@ -107,14 +109,14 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
     rows, taken_over = [], []
     for entry, body in entries:
         ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
-        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms))
+        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, body.placeholder))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
     db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", taken_over)
     db.executemany(
         """INSERT OR IGNORE INTO task_claim SELECT ?1, ?2, ?3, ?4,
           max(?5, coalesce((SELECT ends_ms FROM task_lease WHERE claim=?1 AND by=?3), 0)),
           EXISTS(SELECT 1 FROM task_taken_over WHERE task=?2 AND claim=?1),
-          coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0)""",
+          coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0), ?6""",
         rows,
     )
     db.executemany("UPDATE task_claim SET taken_over=1 WHERE task=? AND id=?", taken_over)
@@ -161,6 +163,8 @@ class Claim(Struct, frozen=True):
     """When its lease ends, in milliseconds since the epoch."""
     taken_over: int
     """Whether a later claim explicitly took it over."""
+    placeholder: int = 0
+    """Whether an import wrote it. Whoever may start the task takes it over, on any device."""
 
     def is_active(self, now_ms: int) -> bool:
         """Return whether the claim is in force at `now_ms`."""
@@ -168,7 +172,8 @@ class Claim(Struct, frozen=True):
 
 
 def _select_claims(db: sqlite3.Connection, condition: str, *values: str | int) -> list[Claim]:
-    query = f"SELECT id, task, by, at, ends_ms, taken_over FROM task_claim WHERE {condition}"
+    columns = "id, task, by, at, ends_ms, taken_over, placeholder"
+    query = f"SELECT {columns} FROM task_claim WHERE {condition}"
     return [Claim(*row) for row in db.execute(query, values)]
 
 

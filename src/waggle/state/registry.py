@@ -19,7 +19,7 @@ FOLDS: tuple[Fold, ...] = (
     ),
     LazyFold("agent_questions", 1, "2ddfdcc6", "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
     LazyFold("branch", 5, "60e77748", "result tree", "state.branch:BRANCH_FOLD"),
-    LazyFold("claims", 1, "a96ad852", "task", "state.claims:CLAIM_FOLD"),
+    LazyFold("claims", 2, "ef32b65a", "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 2, "abedd75a", "effect", "state.effects:EFFECT_FOLD"),
     LazyFold("facts", 2, "48b55f29", "fact", "state.facts:FACT_FOLD"),
     LazyFold("files", 2, "7307c89e", "file", "state.file_saves:FILE_FOLD"),
