@@ -128,8 +128,9 @@ from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShap
 from waggle.commands.status.token_budget import Section
 from waggle.commands.taskfile.import_tasks import Imported
 from waggle.commands.taskfile.render import PageShape, Rendered
+from waggle.commands.tasks.add import TaskAdded
 from waggle.commands.tasks.claims import Released, Taken
-from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
+from waggle.commands.tasks.edit import TaskList, TaskWritten
 from waggle.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
 from waggle.commands.tasks.output import (
     ConflictShape,
@@ -166,6 +167,7 @@ from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.sandbox.base import RejectedBackend
 from waggle.state.agent_questions import RunAnswer, RunQuestion
+from waggle.state.answers import AnswersUsed
 from waggle.state.branch import (
     LandingRefused,
     LandingStarted,
@@ -221,6 +223,7 @@ __all__ = [
     "AgentStop",
     "Answer",
     "Answered",
+    "AnswersUsed",
     "AppliedShape",
     "Approvals",
     "Approved",

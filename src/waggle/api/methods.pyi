@@ -69,8 +69,9 @@ from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import StatusShape
 from waggle.commands.taskfile.import_tasks import Imported
 from waggle.commands.taskfile.render import Rendered
+from waggle.commands.tasks.add import TaskAdded
 from waggle.commands.tasks.claims import Released, Taken
-from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
+from waggle.commands.tasks.edit import TaskList, TaskWritten
 from waggle.commands.tasks.listing import TaskDetail, TaskRows
 from waggle.commands.worker.answer import Answered
 from waggle.commands.worker.cost import Costs
@@ -400,6 +401,8 @@ class _Task:
         review: bool = ...,
         assignee: str | None = ...,
         onto: str | None = ...,
+        answer: bool = ...,
+        attempts: int = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:

@@ -401,6 +401,8 @@ def _refuse_restricted_task_options(context: BrokerContext, request: Any) -> Non
         for name in ("base", "rule", "test", "setup", "work", "protect", "results", "voter")
         if getattr(request, name)
     ]
+    if request.attempts > 1:
+        forbidden.append("attempts")
     if forbidden:
         raise _build_not_allowed_error(
             f"an agent in a race cannot set --{forbidden[0]} on a task",

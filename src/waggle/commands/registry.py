@@ -8,7 +8,7 @@ OPERATIONS = {
     "race": "commands.race.race:race",
     "demo": "commands.race.demo:demo",
     "plan": "commands.worker.plan:plan",
-    "task add": "commands.tasks.edit:task_add",
+    "task add": "commands.tasks.add:task_add",
     "task list": "commands.tasks.listing:task_list",
     "task ready": "commands.tasks.listing:task_ready",
     "task show": "commands.tasks.listing:task_show",

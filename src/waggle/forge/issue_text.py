@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from hashlib import blake2b
 
-from waggle.agents.runs.task_text import hash_text
+from waggle.agents.runs.text_versions import hash_text
 from waggle.forge.issue_facts import (
     ApprovedText,
     IssueDiscussion,

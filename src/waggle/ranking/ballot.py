@@ -439,11 +439,11 @@ def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> st
 
 
 def count_first_approvals(
-    db: sqlite3.Connection, task: str, electorate: Sequence[str]
+    db: sqlite3.Connection, task: str, electorate: Sequence[str], devices: Iterable[str] = ()
 ) -> dict[str, int]:
     """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
     ids = candidates.get_ids_by_number(db, task)
-    counts = votes.count_approving_first_votes(db, ids, electorate)
+    counts = votes.count_approving_first_votes(db, ids, electorate, devices)
     return {ids[number]: count for number, count in counts.items()}
 
 

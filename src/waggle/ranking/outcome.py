@@ -164,7 +164,7 @@ def rank_candidates(
     candidate that other changes are based on; only an operator can rank another above it.
     """
     ruled_winner = ballot.rulings[0].candidate if ballot.rulings else None
-    decided = _find_decided_candidates(ballot, stages, first_approvals or {})
+    decided = find_decided_candidates(ballot, stages, first_approvals or {})
     # Superseding a decided candidate does not undo the decision.
     contender_ids = {candidate.id for candidate in ballot.current} | decided
     contenders = [candidate for candidate in ballot.candidates if candidate.id in contender_ids]
@@ -269,7 +269,7 @@ def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes,
     return blake2b(f"{task} {candidate.author}".encode(), digest_size=8).digest(), candidate.id
 
 
-def _find_decided_candidates(
+def find_decided_candidates(
     ballot: Ballot, stages: Sequence[Stage], first_approvals: Mapping[str, int]
 ) -> frozenset[str]:
     """Return the candidates that meet the rule's monotone condition, which nothing can undo."""

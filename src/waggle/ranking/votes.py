@@ -8,6 +8,7 @@ read scans the votes.
 from __future__ import annotations
 
 import sqlite3
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import ClassVar
 
@@ -16,9 +17,12 @@ from msgspec import Struct
 from waggle.log.entry import Body, Entry, Id, Percent
 from waggle.ranking import candidates
 from waggle.ranking.candidates import Text, get_agent_family
+from waggle.utils.ids import get_writer_name
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 LISTED_VOTES_MAX = 20
+ANY_DEVICE = "*"
+"""In an electorate, the device of a name that counts once, wherever it votes."""
 
 
 class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -153,18 +157,32 @@ def read_track_record_votes(
     )
 
 
+def identify_voter(writer: str, electorate: Sequence[str]) -> str:
+    """Return the member of `electorate` as which a vote by `writer` would count."""
+    anywhere = f"{ANY_DEVICE}/{get_writer_name(writer)}"
+    return anywhere if anywhere in electorate else writer
+
+
 def count_approving_first_votes(
-    db: sqlite3.Connection, candidate_numbers: Iterable[int], electorate: Sequence[str]
+    db: sqlite3.Connection,
+    candidate_numbers: Iterable[int],
+    electorate: Sequence[str],
+    devices: Iterable[str],
 ) -> dict[int, int]:
-    """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
+    """Count, for each candidate, the voters in `electorate` whose first vote approved it.
+
+    `ANY_DEVICE` stands for each of `devices`.
+    """
+    names = [get_writer_name(voter) for voter in electorate if voter.startswith(f"{ANY_DEVICE}/")]
+    writers = [*electorate, *(f"{device}/{name}" for device in devices for name in names)]
     rows = db.execute(
-        f"""SELECT v.candidate, count(*) FROM json_each(?) j JOIN vote v ON v.candidate = j.value
-        WHERE v.counted AND v.first_score > 50
-        AND v.voter IN {build_name_id_sql("SELECT value FROM json_each(?)")}
-        GROUP BY v.candidate""",
-        (encode_json_array(candidate_numbers), encode_json_array(electorate)),
+        f"""SELECT v.candidate, w.text FROM json_each(?) j JOIN vote v ON v.candidate = j.value
+        {build_name_join_sql("w", "v.voter")} WHERE v.counted AND v.first_score > 50
+        AND v.voter IN {build_name_id_sql("SELECT value FROM json_each(?)")}""",
+        (encode_json_array(candidate_numbers), encode_json_array(writers)),
     )
-    return dict(rows.fetchall())
+    approvals = {(candidate, identify_voter(writer, electorate)) for candidate, writer in rows}
+    return Counter(candidate for candidate, _ in approvals)
 
 
 def list_rejections(db: sqlite3.Connection, candidate: str) -> list[tuple[str, str]]:

@@ -321,6 +321,19 @@ def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[st
     return dict(rows.fetchall())
 
 
+def read_first_choices(
+    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
+) -> dict[str, int]:
+    """Return when a `trusted` device first chose each of `candidates` that any has chosen."""
+    rows = db.execute(
+        "SELECT candidate, min(at) FROM result_chosen"
+        " WHERE candidate IN (SELECT value FROM json_each(?))"
+        " AND +replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
+        (encode_json_array(candidates), encode_json_array(trusted)),
+    )
+    return dict(rows.fetchall())
+
+
 class LandingRecord(Struct, frozen=True, order=True, gc=False):
     """What a `LandingEntry` says about one candidate."""
 

@@ -29,6 +29,8 @@ EXPIRED_SHOWN_MS = 24 * 3600 * 1000
 """How long an agent still sees its own claim after it has expired."""
 CLAIMS_MAX = 100
 """How many claims on one task are shown."""
+FENCE_NAME = "needs-newer-waggle"
+"""A claim under this name binds only older versions (fences.py). Here it counts as taken over."""
 ClaimLeaseSeconds = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
 """The duration of a claim, in seconds from its entry's timestamp."""
 
@@ -111,6 +113,8 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
         ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
         rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, body.placeholder))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
+        if entry.by.name == FENCE_NAME:
+            taken_over.append((body.task, entry.id))
     db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", taken_over)
     db.executemany(
         """INSERT OR IGNORE INTO task_claim SELECT ?1, ?2, ?3, ?4,
@@ -217,6 +221,11 @@ def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: i
 def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
     """Return a task's claims that were not released or taken over, including expired ones."""
     return _select_claims(db, "task=? AND released=0 AND taken_over=0 ORDER BY at, by, id", task)
+
+
+def list_fences(db: sqlite3.Connection, now_ms: int) -> list[Claim]:
+    """Return the claims named `FENCE_NAME` that have not expired or been released."""
+    return _select_claims(db, "released=0 AND ends_ms>? AND by GLOB ?", now_ms, f"*/{FENCE_NAME}")
 
 
 def list_writer_claims(

@@ -18,6 +18,7 @@ FOLDS: tuple[Fold, ...] = (
         "ranking.projection:RANKING_FOLD",
     ),
     LazyFold("agent_questions", 1, "2ddfdcc6", "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
+    LazyFold("answer_uses", 1, "c2965ce7", "answers", "state.answers:ANSWER_USE_FOLD"),
     LazyFold("branch", 5, "60e77748", "result tree", "state.branch:BRANCH_FOLD"),
     LazyFold("claims", 2, "ef32b65a", "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 2, "abedd75a", "effect", "state.effects:EFFECT_FOLD"),
@@ -33,5 +34,5 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),
-    LazyFold("tasks", 11, "6586829a", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("tasks", 12, "5e77b9fc", "forge task", "state.tasks:TASK_FOLD"),
 )

@@ -28,6 +28,7 @@ LABEL_CHARS_MAX = 64
 LABELS_MAX = 32
 DEPENDS_MAX = 64
 GLOBS_MAX = 64
+INDEPENDENT_ATTEMPTS_MAX = 16
 SUPERSEDED_MAX = 256
 """How many writes one entry can supersede. A second entry supersedes the rest."""
 DEFAULT_PRIORITY = 5
@@ -104,6 +105,10 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its author named `base`, so that the queue may not start from something else."""
     parent: Id | None = None
     """The task that its author was working on, if that was an agent that waggle had started."""
+    wants_answer: bool = False
+    """Whether its result is a text, and not a change."""
+    attempts: Count = 1
+    """How many agents attempt it independently before one result is chosen."""
 
 
 task_add_decoder = msgspec.json.Decoder(TaskAdd)

@@ -91,6 +91,8 @@ BLOCKED = "visible = 1 AND state = 'open' AND blockers > 0"
 STUCK = "visible = 1 AND state = 'open' AND gone > 0"
 HAS_TARGET = """instr(body, '"onto":')"""
 """The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
+WANTS_ANSWER = """instr(body, '"wants_answer":')"""
+WANTS_ATTEMPTS = """instr(body, '"attempts":')"""
 
 SCHEMA = f"""
 CREATE TABLE task(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, by TEXT NOT NULL,
@@ -105,6 +107,8 @@ CREATE INDEX task_blocked ON task(priority, at) WHERE {BLOCKED};
 CREATE INDEX task_stuck ON task(priority, at) WHERE {STUCK};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
 CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
+CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
+CREATE INDEX task_attempts ON task(id) WHERE {WANTS_ATTEMPTS};
 CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT ROWID;
 CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
@@ -137,7 +141,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 11
+    version = 12
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
@@ -211,6 +215,14 @@ def list_removed_tasks(db: sqlite3.Connection) -> list[Task]:
     """Return the tasks that were removed."""
     rows = db.execute(f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE visible = 0")
     return [row_to_task(db, row) for row in rows]
+
+
+def list_answer_tasks(db: sqlite3.Connection) -> list[Task]:
+    """Return the tasks whose result is a text, unless they were dropped or removed."""
+    condition = f"{WANTS_ANSWER} AND +visible = 1 AND +state <> 'dropped'"
+    return [
+        row_to_task(db, row) for row in db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}")
+    ]
 
 
 def find_default_task(

@@ -17,7 +17,7 @@ from waggle.commands.race.demo import build_agent_command, create_demo_project_a
 from waggle.commands.race.output import RaceResult, format_race
 from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.tasks.edit import TaskAddRequest, task_add
+from waggle.commands.tasks.add import TaskAddRequest, task_add
 from waggle.commands.worker.config import WorkRequest
 from waggle.commands.worker.work import work
 from waggle.log.entry import Agent

@@ -19,8 +19,9 @@ from tests.support.soak import IS_SOAK
 from waggle.commands.context import Context
 from waggle.commands.taskfile.import_tasks import import_queue_file
 from waggle.commands.taskfile.render import render
+from waggle.commands.tasks.add import TaskAddRequest, task_add
 from waggle.commands.tasks.claims import task_take
-from waggle.commands.tasks.edit import TaskAddRequest, task_add, task_done
+from waggle.commands.tasks.edit import task_done
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state import tasks

@@ -30,6 +30,7 @@ from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.state.agent_questions import RunAnswer, RunQuestion
+from waggle.state.answers import AnswersUsed
 from waggle.state.branch import (
     LandingEntry,
     LandingRefused,
@@ -539,6 +540,11 @@ def _task_target(kind: type[TargetAssign], world: EntryGenerator) -> TargetAssig
     return kind(task=world.task(), onto=_branch_name(world))
 
 
+def _answers_used(world: EntryGenerator) -> AnswersUsed:
+    text_hash = world.random.choice((None, "0" * 32))
+    return AnswersUsed(task=world.task(), candidates=(world.candidate(),), text_hash=text_hash)
+
+
 def _target_seen(world: EntryGenerator) -> TargetSeen:
     commit = world.random.choice((None, *TREES))
     return TargetSeen(onto=_branch_name(world), default_at=commit, renamed_from=_branch_name(world))
@@ -639,6 +645,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TargetAssign: partial(_task_target, TargetAssign),
     TargetMove: partial(_task_target, TargetMove),
     TargetSeen: _target_seen,
+    AnswersUsed: _answers_used,
     Join: _join,
     Leave: _leave,
     FactAssert: fact_entries.generate_assertion,

@@ -17,8 +17,9 @@ import msgspec
 from waggle import system
 from waggle.commands.context import Context
 from waggle.commands.operation import load_command
+from waggle.commands.tasks.add import TaskAdded
 from waggle.commands.tasks.claims import Released, Taken
-from waggle.commands.tasks.edit import TaskAdded, TaskWritten
+from waggle.commands.tasks.edit import TaskWritten
 from waggle.commands.tasks.listing import TaskRows
 from waggle.commands.tasks.output import TaskRow
 from waggle.errors import WaggleError

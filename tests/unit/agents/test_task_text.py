@@ -6,7 +6,7 @@ import pytest
 from tests.unit.ranking.test_findings import compare, rank
 from tests.unit.ranking.test_outcome import FAILED
 
-from waggle.agents.runs.task_text import hash_text
+from waggle.agents.runs.text_versions import hash_text
 
 
 def test_hash_is_the_same_in_every_version() -> None:

@@ -10,7 +10,7 @@ from tests.support.forge.memory import MemoryDriver, MemoryForge, make_error
 from tests.support.forge.pull_scenarios import get_only_pull, offer_one_change, read_branch_file
 from tests.support.forge.world import BOT, OUTSIDER, REVIEWER
 
-from waggle.agents.runs.task_text import hash_text
+from waggle.agents.runs.text_versions import hash_text
 from waggle.forge.actions import AppendEntries, Plan
 from waggle.forge.errors import ForgeFailure
 from waggle.forge.issue_stage import plan_issues

@@ -12,7 +12,8 @@ from markdown_it import MarkdownIt
 from waggle.commands.context import Context
 from waggle.commands.taskfile.import_tasks import Imported, import_queue
 from waggle.commands.taskfile.render import render
-from waggle.commands.tasks.edit import TaskAddRequest, task_add, task_done
+from waggle.commands.tasks.add import TaskAddRequest, task_add
+from waggle.commands.tasks.edit import task_done
 from waggle.errors import WaggleError
 from waggle.state import cycles, tasks
 

@@ -123,7 +123,7 @@ def _build_prompt_and_work_from_review(
 ) -> tuple[str, EarlierWork | None]:
     comments = remarks.list_comments_for_run(space.refresh_view(), task.id, space.replica, run.slot)
     if not comments:
-        return prompts.load_prompt_with_note(space, task), None
+        return task_text.load_prompt_with_answers(space, task), None
     candidate = comments[0].candidate
     commit = candidates.get_origin(space.refresh_view(), candidate).commit or ""
     comment_list = _format_comments(space.repository, commit, comments)
@@ -179,7 +179,7 @@ def _build_prompt_and_work_from_candidate(
     change = format_diff_for_prompt(space.repository, run.base or task.body.base or "", commit)
     continued = build_earlier_work(space, previous_run, run, request.replace("WHOSE", "your", 1))
     earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)
-    task_prompt = prompts.load_prompt_with_note(space, task)
+    task_prompt = task_text.load_prompt_with_answers(space, task)
     introduction = _PREVIOUS_ATTEMPT_PROMPT.format(task=task_prompt, change=change)
     return introduction + request.replace("WHOSE", "that", 1), earlier
 

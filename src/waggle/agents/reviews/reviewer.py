@@ -13,6 +13,7 @@ from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.runs import prompts
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.reports import truncate_middle
+from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -121,7 +122,7 @@ def load_task_text(space: LocalSpace, task: Task) -> str:
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
         for item in list_task_messages(db, task.id, trusted)
     )
-    return f"{prompts.load_prompt_with_note(space, task)}{answers}{messages}"
+    return f"{load_prompt_with_answers(space, task)}{answers}{messages}"
 
 
 async def review_candidate(

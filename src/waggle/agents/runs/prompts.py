@@ -113,15 +113,16 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
         if cached.startswith(start):  # otherwise it has since been edited on another device
             return cached
     prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
-    directory = space.updater.reader.find_entry_files_revision(
-        get_writer_replica(prompt_field.by), prompt_field.at
-    )
-    if directory is None:
-        return task.prompt
-    content = space.objects.git.run(
-        "cat-file", "blob", f"{directory}/{_PROMPT_FILE}", ok_statuses=(0, 128)
-    )
+    content = read_entry_file(space, prompt_field.by, prompt_field.at, _PROMPT_FILE)
     return content.decode() if content.decode().startswith(start) else task.prompt
+
+
+def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes:
+    """Return the file `name` that `writer` attached to its entry `at`, or b"" if it is not here."""
+    directory = space.updater.reader.find_entry_files_revision(get_writer_replica(writer), at)
+    if directory is None:
+        return b""
+    return space.objects.git.run("cat-file", "blob", f"{directory}/{name}", ok_statuses=(0, 128))
 
 
 def format_answers(questions: Iterable[AgentQuestion]) -> str:

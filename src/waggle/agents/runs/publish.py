@@ -9,7 +9,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from waggle.agents.runs.task_text import hash_task_prompt
+from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -17,7 +17,9 @@ from waggle.ranking import candidates
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
+from waggle.state.answers import AnswersUsed
+from waggle.state.branch import split_candidates
+from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 from waggle.worktree import commits
 
@@ -89,7 +91,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     tree = commits.get_tree_id(repository, commit)
     if base is not None:
         _require_publishable_change(space, base, commit, tree)
-    raced, text_hash = origin != "freely", text_hash or hash_task_prompt(space, task)
+    raced, text_hash = origin != "freely", text_hash or _hash_task_prompt(space, task)
     hashes = candidates.read_text_hashes(space.refresh_view(), task.id)
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
@@ -129,9 +131,27 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     draft = Draft(
         body=body, key=key, commits=(commit,), diff=diff, with_past=worker_report is not None
     )
+    _record_used_answers(space, task, text_hash, by)
     written = space.append(draft, by)
     space.commit_journal()
     return written
+
+
+def _hash_task_prompt(space: LocalSpace, task: Task) -> str:
+    return AnswerReader(space).read_text_version(task).hash_without_note()
+
+
+def _record_used_answers(space: LocalSpace, task: Task, text_hash: str, by: Agent) -> None:
+    """Record the answers behind the text `text_hash` of `task`, unless it is out of date."""
+    reader = AnswerReader(space)
+    answers = reader.list_underlying_answers(task)
+    if not answers:
+        return
+    edited = find_task(space.refresh_view(), task.id)
+    if text_hash in reader.read_text_version(edited).list_valid_hashes():
+        for group in split_candidates(answers):
+            body = AnswersUsed(task=task.id, candidates=group, text_hash=text_hash)
+            space.append(Draft(body=body), by)
 
 
 def _read_git_identity(repository: Repository) -> str | None:
@@ -199,7 +219,7 @@ def publish_content(
         supersedes=previous[0] if previous else None,
         summary=claims.summary,
         raced=raced,
-        text_hash=hash_task_prompt(space, task),
+        text_hash=_hash_task_prompt(space, task),
     )
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
     space.commit_journal()

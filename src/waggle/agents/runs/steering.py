@@ -192,7 +192,7 @@ class Steering:
     def _load_text(self, task: Task) -> TaskText:
         # The hash comes first, so that a concurrent edit makes the result out of date.
         digest = task_text.hash_task_text(self._space, task)
-        return TaskText(digest, prompts.load_prompt_with_note(self._space, task))
+        return TaskText(digest, task_text.load_prompt_with_answers(self._space, task))
 
     def _list_messages(self) -> list[tuple[steering.StoredMessage, bool]]:
         db, replica = self._space.refresh_view(), self._space.replica

@@ -34,7 +34,7 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
-from waggle.commands.tasks import edit
+from waggle.commands.tasks import add, edit
 from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.ranking.rules import DEFAULT_RULE
@@ -55,7 +55,7 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     """The options of `waggle race`."""
 
     prompt: Annotated[
-        str | None, arg("[PROMPT]", f"the task for the agents{edit.FROM_FILE_HELP}")
+        str | None, arg("[PROMPT]", f"the task for the agents{add.FROM_FILE_HELP}")
     ] = None
     agent: Annotated[
         tuple[str, ...],
@@ -76,11 +76,11 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     setup: Annotated[
         str | None, opt("command to run once before the tests, with network access", "CMD")
     ] = None
-    work: edit.WorkOpt = ()
-    protect: edit.ProtectOpt = ()
-    results: edit.ResultsOpt = ()
+    work: add.WorkOpt = ()
+    protect: add.ProtectOpt = ()
+    results: add.ResultsOpt = ()
     rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
-    base: edit.BaseOpt = None
+    base: add.BaseOpt = None
     task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
         None
     )
@@ -142,10 +142,10 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         leaderboard.require_base_commit(context.space, task)
         return _plan_runs_on_existing_task(context, task, request)
     prompt = context.expand_file_argument(request.prompt or "")
-    edit.require_task_text("", prompt)
+    add.require_task_text("", prompt)
     title = prompt.strip().splitlines()[0].strip()[:200]
     full_prompt = "" if title == prompt else prompt
-    task_request = edit.TaskAddRequest(
+    task_request = add.TaskAddRequest(
         title=title,
         prompt=prompts.truncate_for_entry(full_prompt),
         base=request.base,
@@ -156,7 +156,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         protect=request.protect,
         results=request.results,
     )
-    body = edit.build_task_body(context, task_request)
+    body = add.build_task_body(context, task_request)
     body = _fill_in_project_commands(context, body)
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
@@ -211,7 +211,7 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
     those that other devices have already made, are compared on the task's terms.
     """
     body = task.body
-    task_request = edit.TaskAddRequest(
+    task_request = add.TaskAddRequest(
         title=body.title,
         base=request.base,
         rule=request.rule,
@@ -219,7 +219,7 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
         setup=request.setup,
         results=request.results,
     )
-    requested = edit.build_task_body(context, task_request)
+    requested = add.build_task_body(context, task_request)
     values = {name: getattr(requested, name) for name in _IMMUTABLE_FIELDS}
     if body.base and not request.base:
         values["base"] = body.base

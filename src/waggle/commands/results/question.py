@@ -15,7 +15,7 @@ import msgspec
 from waggle.agents.races import run_planning
 from waggle.agents.reviews.judge import ask_judge
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
-from waggle.agents.runs import prompts
+from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
 from waggle.commands.results import last_shown, lookup
@@ -241,7 +241,7 @@ def _ask_judge(
             test_env,
             base,
             spec,
-            prompts.load_prompt_with_note(context.space, task),
+            load_prompt_with_answers(context.space, task),
             Question(pending.question.call, tuple(sides)),
             tempfile.mkdtemp(prefix="judge-", dir=context.worktrees_dir),
             context.space.get_run_path(task.id, "judge.log"),

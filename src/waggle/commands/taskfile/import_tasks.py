@@ -13,8 +13,8 @@ from waggle.commands.context import Context, Durable
 from waggle.commands.device.init import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.taskfile.render import QUEUE_FILE
+from waggle.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
 from waggle.commands.tasks.claims import LEASE_S
-from waggle.commands.tasks.edit import OntoOpt, TaskAddRequest, build_task_body
 from waggle.commands.tasks.text_edits import explain_text_changes
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.state.task_entries import State, TaskAdd

@@ -1,4 +1,4 @@
-"""The `task add`, `task edit`, `task done`, `task remove` and `tasks` commands."""
+"""The `task edit`, `task done`, `task remove` and `tasks` commands."""
 
 from __future__ import annotations
 
@@ -16,22 +16,26 @@ from waggle.commands.operation import (
     LimitOpt,
     RequiredTaskArg,
     Tool,
-    arg,
     operation,
     opt,
 )
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.tasks import output
-from waggle.errors import EXIT_FAILED, NotFoundError, WaggleError
+from waggle.commands.tasks.add import (
+    PromptOpt,
+    ProtectOpt,
+    WorkOpt,
+    require_task_text,
+    validate_agent_name,
+)
+from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ledger import task_locks
 from waggle.log.entry import Body
-from waggle.log.line import validate_name
 from waggle.ranking import candidates
 from waggle.state import cycles
-from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.fences import update_fences
 from waggle.state.targets import TargetMove
 from waggle.state.task_entries import (
-    DEFAULT_PRIORITY,
     FIELDS,
     Field,
     State,
@@ -41,7 +45,6 @@ from waggle.state.task_entries import (
 )
 from waggle.state.tasks import (
     Task,
-    TaskAdd,
     WorkPaths,
     find_task,
     list_visible_tasks,
@@ -51,147 +54,6 @@ from waggle.state.tasks import (
 from waggle.store.identity import is_race_agent
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
-from waggle.workqueue.integration.task_targets import find_task_target
-
-WorkOpt = Annotated[
-    tuple[str, ...],
-    opt(
-        "let candidates change these protected files without review, such as 'Makefile' or "
-        "'tests/**'",
-        "GLOB",
-    ),
-]
-ProtectOpt = Annotated[
-    tuple[str, ...],
-    opt(
-        "files whose changes are reverted for the test run, in addition to tests and scripts",
-        "GLOB",
-    ),
-]
-ResultsOpt = Annotated[
-    tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
-]
-FROM_FILE_HELP = "; @FILE reads it from a file (up to 10 MiB)"
-PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
-BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
-OntoOpt = Annotated[
-    str | None, opt("the branch to land on (default: that of the first worker)", "BRANCH")
-]
-
-
-class TaskAddRequest(Struct, frozen=True, kw_only=True):
-    """The options of `waggle task add`."""
-
-    title: Annotated[str, arg("TITLE", "a one-line description of the task")]
-    prompt: PromptOpt = None
-    base: BaseOpt = None
-    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > votes'", "RULE")] = None
-    test: Annotated[tuple[str, ...], opt("a command that tests each candidate", "CMD")] = ()
-    setup: Annotated[
-        str | None, opt("a command that prepares the worktree for the tests", "CMD")
-    ] = None
-    work: WorkOpt = ()
-    protect: ProtectOpt = ()
-    results: ResultsOpt = ()
-    voter: Annotated[
-        tuple[str, ...], opt("the name of an agent whose votes can decide the task", "NAME")
-    ] = ()
-    depends: Annotated[tuple[str, ...], opt("a task that must be done first", "TASK")] = ()
-    priority: Annotated[
-        int, opt("the priority; 0 is the most urgent", "N", minimum=0, maximum=9)
-    ] = DEFAULT_PRIORITY
-    label: Annotated[tuple[str, ...], opt("a label for finding the task", "LABEL")] = ()
-    review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
-    assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
-    onto: OntoOpt = None
-
-
-class TaskAdded(Model, frozen=True, kw_only=True):
-    """The task that was added."""
-
-    task: output.TaskShape
-    durable: Durable = Durable()
-    similar: list[Similar]
-    """Earlier tasks with similar titles that are still open."""
-
-
-def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
-    """Return a task's base commit, or None in a repository without commits."""
-    from waggle.worktree import commits  # imported lazily: only `task add` needs it
-
-    if revision:
-        return commits.resolve_and_fetch_revision(
-            context.repository, context.cwd_repository, revision
-        )
-    try:
-        return commits.resolve_head_commit(context.cwd_repository)
-    except NotFoundError:  # the repository has no commits yet
-        return None
-
-
-def _resolve_target_and_base(context: Context, request: TaskAddRequest) -> tuple[str, str | None]:
-    """Return the target that `request` names or implies, or else "", and the base commit."""
-    if not (request.onto or request.base):
-        return "", _resolve_base_commit(context, None)
-    from waggle.commands.tasks import targets  # slow to load
-
-    onto, base = "", None
-    if request.base:
-        onto, revision = targets.find_named_branch(context, request.base)
-        base = _resolve_base_commit(context, revision)
-    if request.onto:
-        target = targets.resolve_target(context, request.onto)
-        return target.name, base or target.commit
-    return onto, base
-
-
-def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
-    if request.rule is not None:
-        from waggle.ranking import outcome
-
-        outcome.parse_rule_expression(request.rule)
-    onto, base = _resolve_target_and_base(context, request)
-    parent = context.environ.get("WAGGLE_TASK") if is_race_agent(context.environ) else None
-    if parent:
-        onto = find_task_target(context.space, parent)
-    return TaskAdd(
-        title=request.title,
-        prompt=request.prompt or "",
-        base=base,
-        pins_base=bool(request.base),
-        onto=onto,
-        parent=parent,
-        rule=request.rule,
-        tests=tuple(dict.fromkeys(map(context.make_cwd_command_portable, request.test))),
-        setup=request.setup and context.make_cwd_command_portable(request.setup),
-        work=context.make_globs_root_relative(request.work),
-        closed=context.make_globs_root_relative(request.protect),
-        results=context.make_globs_root_relative(request.results),
-        folder=context.subdirectory or None,
-        electorate=tuple(
-            name if "/" in name else f"{context.space.replica}/{name}" for name in request.voter
-        ),
-        depends=tuple(context.resolve_task(dependency).id for dependency in request.depends),
-        priority=request.priority,
-        labels=request.label,
-        review=request.review,
-        assignee=_validate_agent_name(request.assignee),
-    )
-
-
-def require_task_text(title: str, prompt: str) -> None:
-    """Raise `invalid` if an agent would get only white space as its task."""
-    if not (prompt or title).strip():
-        raise WaggleError(
-            "invalid",
-            "the text that agents would get for this task is blank; nothing was changed",
-            "Describe the work in the prompt, or in the title of a task that has no prompt.",
-        )
-
-
-def _validate_agent_name(name: str | None) -> str:
-    """Return `name` if it is a valid agent name, or "" if none is given."""
-    return validate_name("agent name", name) if name else ""
 
 
 def build_work_and_protect_entry(
@@ -217,46 +79,6 @@ def build_work_and_protect_entry(
         results=task.body.results,
         folder=task.body.folder,
     )
-
-
-def _format_added_task(result: TaskAdded) -> Iterator[str]:
-    yield f"task {shorten_id(result.task.id)}  {sanitize_line(result.task.title)}"
-    yield from output.format_similar_tasks(result.similar)
-
-
-@operation(
-    "task add",
-    example='waggle task add "make the parser accept comments" --test "python -m pytest -q"',
-    show=_format_added_task,
-    writes=True,
-    tool=Tool(
-        "Add a task. Reports similar open tasks.",
-        arguments=(
-            Arg("title", "one line"),
-            Arg("prompt", "full instructions"),
-            Arg("test", "test commands", name="tests"),
-            Arg("depends", "ids of tasks to finish first"),
-            Arg("priority", "0 most urgent"),
-            Arg("label", "one word each", name="labels"),
-            Arg("assignee", "an agent"),
-        ),
-    ),
-    in_race="freely",
-)
-def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
-    """Add a task for agents to work on."""
-    from waggle.agents.runs import prompts
-
-    prompt = context.expand_file_argument(request.prompt or "")
-    require_task_text(request.title, prompt)
-    body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
-    written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
-    prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
-    task = context.resolve_task(written.id)
-    similar_tasks = find_similar_tasks(
-        context.space.refresh_view(), task.body.title, (task.at, task.id)
-    )
-    return TaskAdded(task=output.build_task_model(task, 0), similar=similar_tasks)
 
 
 class TaskList(Model, frozen=True, kw_only=True):
@@ -345,6 +167,7 @@ def _append_task_edit(
     """Append an edit and any accompanying entries, and return the task's new state."""
     context.space.refuse_if_invited("edit, finish or remove tasks by hand")
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
+    update_fences(context.space)
     changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
@@ -421,7 +244,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         or (() if request.no_depends else None),
         "state": request.state,
         "review": True if request.review else False if request.no_review else None,
-        "assignee": _validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
+        "assignee": validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
     }
     values = {name: value for name, value in requested.items() if value is not None}
     settings = _build_setting_entries(context, task, request)

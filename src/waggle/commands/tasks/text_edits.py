@@ -8,6 +8,8 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.agents.runs.text_versions import hash_text
 from waggle.commands.context import Context
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.ranking import candidates
@@ -31,9 +33,10 @@ def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "")
         kept.update([*task_text.find_outdated_candidates(space, task).values()][-1:])
     if edit.prompt is UNSET:
         prompt = task.body.prompt and prompts.load_full_prompt(space, task)
-    text_hash = task_text.hash_text(
+    text_hash = hash_text(
         prompt or edit.title or task.body.title,
         prompts.load_trusted_note(space, task) if edit.note is UNSET else edit.note,
+        *AnswerReader(space).read_text_version(task).answers,
     )
     return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])
 

@@ -11,6 +11,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.ranking.answer_choice import AnswerDecision
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
@@ -66,6 +67,13 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     """The task whose agent added it, or ""."""
     pinned_base: str = ""
     """The commit that its author wants agents to start from, or ""."""
+    attempts: int = 1
+    """How many independent attempts it asks for."""
+    wants_answer: bool = False
+    answer: str = ""
+    """Its chosen answer, or "". A task that has one is `done_manually`."""
+    given_answers: frozenset[str] = frozenset()
+    """The chosen answers of its dependencies."""
     onto: str = ""
     """Its target, or "". This field and those below are set for the queue of one target."""
     is_for_other_target: bool = False
@@ -347,6 +355,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The candidates that have landed but that the target lacks."""
     in_doubt: Mapping[str, LandingDoubt] = {}
     """The candidates that may have landed before, which only a person lands."""
+    answers: Mapping[str, AnswerDecision] = {}
+    """The answers to each task that asks for one."""
 
     def is_cleared_to_land(self, tree: str) -> bool:
         """Return whether `tree` may land from this device without another test run."""

@@ -10,6 +10,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.agents.runs.task_text import OUTDATED_REASON, find_outdated_candidates
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
@@ -21,6 +22,7 @@ from waggle.space import LocalSpace
 from waggle.state.forge import read_revision_runs
 from waggle.state.runs import list_rebased_candidates
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.state.voters import count_deciding_votes, get_task_rule
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
@@ -141,7 +143,7 @@ def rank_candidates(
     stored_task = find_task(db, task)
     warning = ""
     try:
-        stages = outcome.parse_rule_expression(rule or stored_task.body.rule or DEFAULT_RULE)
+        stages = outcome.parse_rule_expression(rule or get_task_rule(stored_task.body))
     except WaggleError:
         if rule:
             raise
@@ -149,11 +151,6 @@ def rank_candidates(
         stages, warning = (
             outcome.parse_rule_expression(DEFAULT_RULE),
             "; this version of waggle does not support the task's rule",
-        )
-    first_approvals = None
-    if stored_task.body.electorate:
-        first_approvals = ballot.count_first_approvals(
-            db, stored_task.id, stored_task.body.electorate
         )
     task_ballot = _read_ballot(space, db, stored_task, with_track_records=with_track_records)
     if among is not None:
@@ -163,13 +160,19 @@ def rank_candidates(
     ranked = outcome.rank_candidates(
         task_ballot,
         stages,
-        first_approvals=first_approvals,
+        first_approvals=count_deciding_votes(space, stored_task),
         forked=space.updater.forked,
-        on_branch=find_accepted_candidate(space.store_dir, stored_task.id)
-        if prefers_branch
-        else None,
+        on_branch=_find_settled_candidate(space, stored_task) if prefers_branch else None,
     )
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
+
+
+def _find_settled_candidate(space: LocalSpace, task: Task) -> str | None:
+    """Return the candidate of `task` on which other work may be based."""
+    if not task.body.wants_answer:
+        return find_accepted_candidate(space.store_dir, task.id)
+    chosen = AnswerReader(space).read_decision(task).chosen
+    return chosen.id if chosen else None
 
 
 def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:

@@ -20,12 +20,13 @@ from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
-from waggle.agents.runs import prompts, uncaptured_files
+from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.sessions import EarlierWork
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
+from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
@@ -262,9 +263,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             )
             earlier = replace(earlier, message=f"{earlier.message}{plan.extra_prompt}")
             return f"{prompt}{plan.extra_prompt}{instructions}", earlier
-        prompt = (
-            f"{prompts.load_prompt_with_note(self.space, task)}{plan.extra_prompt}{instructions}"
-        )
+        prompt = f"{load_prompt_with_answers(self.space, task)}{plan.extra_prompt}{instructions}"
         if plan.answered is None:
             return prompt, None
         return build_resume_prompt_and_work(self.space, task, run, plan.answered, prompt)

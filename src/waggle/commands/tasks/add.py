@@ -1,0 +1,263 @@
+"""The `task add` command."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import (
+    Arg,
+    Tool,
+    arg,
+    operation,
+    opt,
+)
+from waggle.commands.tasks import output
+from waggle.errors import NotFoundError, WaggleError
+from waggle.log.line import validate_name
+from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.fences import update_fences
+from waggle.state.task_entries import (
+    DEFAULT_PRIORITY,
+    INDEPENDENT_ATTEMPTS_MAX,
+)
+from waggle.state.tasks import (
+    TaskAdd,
+)
+from waggle.store.identity import is_race_agent
+from waggle.utils.model import Model
+from waggle.utils.text import sanitize_line, shorten_id
+from waggle.workqueue.integration.task_targets import find_task_target
+
+WorkOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "let candidates change these protected files without review, such as 'Makefile' or "
+        "'tests/**'",
+        "GLOB",
+    ),
+]
+ProtectOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "files whose changes are reverted for the test run, in addition to tests and scripts",
+        "GLOB",
+    ),
+]
+ResultsOpt = Annotated[
+    tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
+]
+FROM_FILE_HELP = "; @FILE reads it from a file (up to 10 MiB)"
+PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
+BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
+AnswerOpt = Annotated[bool, opt("ask for an answer in text, and discard changes to files")]
+OntoOpt = Annotated[
+    str | None, opt("the branch to land on (default: that of the first worker)", "BRANCH")
+]
+
+
+class TaskAddRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle task add`."""
+
+    title: Annotated[str, arg("TITLE", "a one-line description of the task")]
+    prompt: PromptOpt = None
+    base: BaseOpt = None
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > votes'", "RULE")] = None
+    test: Annotated[tuple[str, ...], opt("a command that tests each candidate", "CMD")] = ()
+    setup: Annotated[
+        str | None, opt("a command that prepares the worktree for the tests", "CMD")
+    ] = None
+    work: WorkOpt = ()
+    protect: ProtectOpt = ()
+    results: ResultsOpt = ()
+    voter: Annotated[
+        tuple[str, ...],
+        opt("an agent whose votes can decide the task, as NAME or NAME@DEVICE", "NAME"),
+    ] = ()
+    depends: Annotated[tuple[str, ...], opt("a task that must be done first", "TASK")] = ()
+    priority: Annotated[
+        int, opt("the priority; 0 is the most urgent", "N", minimum=0, maximum=9)
+    ] = DEFAULT_PRIORITY
+    label: Annotated[tuple[str, ...], opt("a label for finding the task", "LABEL")] = ()
+    review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
+    assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
+    onto: OntoOpt = None
+    answer: AnswerOpt = False
+    attempts: Annotated[
+        int,
+        opt(
+            "how many agents attempt it independently, on any devices",
+            "N",
+            minimum=1,
+            maximum=INDEPENDENT_ATTEMPTS_MAX,
+        ),
+    ] = 1
+
+
+class TaskAdded(Model, frozen=True, kw_only=True):
+    """The task that was added."""
+
+    task: output.TaskShape
+    durable: Durable = Durable()
+    similar: list[Similar]
+    """Earlier tasks with similar titles that are still open."""
+
+
+def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
+    """Return a task's base commit, or None in a repository without commits."""
+    from waggle.worktree import commits  # imported lazily: only `task add` needs it
+
+    if revision:
+        return commits.resolve_and_fetch_revision(
+            context.repository, context.cwd_repository, revision
+        )
+    try:
+        return commits.resolve_head_commit(context.cwd_repository)
+    except NotFoundError:  # the repository has no commits yet
+        return None
+
+
+def _resolve_target_and_base(context: Context, request: TaskAddRequest) -> tuple[str, str | None]:
+    """Return the target that `request` names or implies, or else "", and the base commit."""
+    if not (request.onto or request.base):
+        return "", _resolve_base_commit(context, None)
+    from waggle.commands.tasks import targets  # slow to load
+
+    onto, base = "", None
+    if request.base:
+        onto, revision = targets.find_named_branch(context, request.base)
+        base = _resolve_base_commit(context, revision)
+    if request.onto:
+        target = targets.resolve_target(context, request.onto)
+        return target.name, base or target.commit
+    return onto, base
+
+
+def refuse_change_options(**options: object) -> None:
+    """Raise `usage` if one of `options`, which mean nothing for an answer, is set."""
+    for name, value in options.items():
+        if value:
+            option = f"--{name.replace('_', '-')}"
+            raise WaggleError(
+                "usage",
+                f"{option} applies to changes, but this task asks for an answer; nothing was done",
+                f"Omit {option}.",
+            )
+
+
+def _refuse_conflicting_options(request: TaskAddRequest) -> None:
+    if request.answer:
+        refuse_change_options(
+            test=request.test, work=request.work, protect=request.protect, results=request.results
+        )
+    if request.attempts > 1 and request.assignee:
+        raise WaggleError(
+            "usage",
+            "the task was not added: --attempts needs several agents, but --assignee allows one",
+            "Omit one of them.",
+        )
+
+
+def _resolve_electorate(context: Context, names: Sequence[str]) -> tuple[str, ...]:
+    if not names:
+        return ()
+    from waggle.state.voters import resolve_electorate  # slow to load
+
+    return resolve_electorate(context.space, names)
+
+
+def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
+    _refuse_conflicting_options(request)
+    if request.rule is not None:
+        from waggle.ranking import outcome
+
+        outcome.parse_rule_expression(request.rule)
+    onto, base = _resolve_target_and_base(context, request)
+    parent = context.environ.get("WAGGLE_TASK") if is_race_agent(context.environ) else None
+    if parent:
+        onto = find_task_target(context.space, parent)
+    return TaskAdd(
+        title=request.title,
+        prompt=request.prompt or "",
+        base=base,
+        pins_base=bool(request.base),
+        onto=onto,
+        parent=parent,
+        rule=request.rule,
+        tests=tuple(dict.fromkeys(map(context.make_cwd_command_portable, request.test))),
+        setup=request.setup and context.make_cwd_command_portable(request.setup),
+        work=context.make_globs_root_relative(request.work),
+        closed=context.make_globs_root_relative(request.protect),
+        results=context.make_globs_root_relative(request.results),
+        folder=context.subdirectory or None,
+        electorate=_resolve_electorate(context, request.voter),
+        depends=tuple(context.resolve_task(dependency).id for dependency in request.depends),
+        priority=request.priority,
+        labels=request.label,
+        review=request.review,
+        assignee=validate_agent_name(request.assignee),
+        wants_answer=request.answer,
+        attempts=request.attempts,
+    )
+
+
+def require_task_text(title: str, prompt: str) -> None:
+    """Raise `invalid` if an agent would get only white space as its task."""
+    if not (prompt or title).strip():
+        raise WaggleError(
+            "invalid",
+            "the text that agents would get for this task is blank; nothing was changed",
+            "Describe the work in the prompt, or in the title of a task that has no prompt.",
+        )
+
+
+def validate_agent_name(name: str | None) -> str:
+    """Return `name` if it is a valid agent name, or "" if none is given."""
+    return validate_name("agent name", name) if name else ""
+
+
+def _format_added_task(result: TaskAdded) -> Iterator[str]:
+    yield f"task {shorten_id(result.task.id)}  {sanitize_line(result.task.title)}"
+    yield from output.format_similar_tasks(result.similar)
+
+
+@operation(
+    "task add",
+    example='waggle task add "make the parser accept comments" --test "python -m pytest -q"',
+    show=_format_added_task,
+    writes=True,
+    tool=Tool(
+        "Add a task. Reports similar open tasks.",
+        arguments=(
+            Arg("title", "one line"),
+            Arg("prompt", "full instructions"),
+            Arg("test", "test commands", name="tests"),
+            Arg("depends", "ids of tasks to finish first"),
+            Arg("priority", "0 most urgent"),
+            Arg("label", "one word each", name="labels"),
+            Arg("assignee", "an agent"),
+            Arg("answer", "result is text"),
+            Arg("attempts", "independent agents"),
+        ),
+    ),
+    in_race="freely",
+)
+def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
+    """Add a task for agents to work on."""
+    from waggle.agents.runs import prompts
+
+    prompt = context.expand_file_argument(request.prompt or "")
+    require_task_text(request.title, prompt)
+    body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
+    written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
+    prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
+    update_fences(context.space)
+    task = context.resolve_task(written.id)
+    similar_tasks = find_similar_tasks(
+        context.space.refresh_view(), task.body.title, (task.at, task.id)
+    )
+    return TaskAdded(task=output.build_task_model(task, 0), similar=similar_tasks)

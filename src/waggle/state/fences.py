@@ -1,0 +1,40 @@
+"""Claims that keep older versions of waggle off the tasks that they would misunderstand.
+
+They ignore the fields that ask for an answer or for several attempts, and give no answer to the
+tasks that depend on it. But their workers leave a claimed task alone.
+"""
+
+from __future__ import annotations
+
+from waggle.log.entry import Agent, Body
+from waggle.space import Draft, LocalSpace
+from waggle.state import claims
+from waggle.state.tasks import WANTS_ANSWER, WANTS_ATTEMPTS
+from waggle.utils.ids import get_writer_replica
+
+RENEWAL_MARGIN_MS = claims.LEASE_S_MAX * 1000 // 2
+"""A fence is renewed once it has less time left than this."""
+_FENCED_TASKS = f"""SELECT id FROM task WHERE +visible = 1 AND +state = 'open' AND id IN (
+  SELECT id FROM task WHERE {WANTS_ANSWER} UNION ALL SELECT id FROM task WHERE {WANTS_ATTEMPTS}
+  UNION ALL SELECT task FROM task_dep WHERE needs IN (SELECT id FROM task WHERE {WANTS_ANSWER}))"""
+
+
+def update_fences(space: LocalSpace) -> bool:
+    """Fence the open tasks that need it, release the others, and return whether that wrote."""
+    db = space.refresh_view()
+    now_ms = space.runtime.now_ms()
+    needed = {task for (task,) in db.execute(_FENCED_TASKS)}
+    fences = claims.list_fences(db, now_ms)
+    lasting = {fence.task for fence in fences if fence.ends_ms > now_ms + RENEWAL_MARGIN_MS}
+    # Only its writer can renew a claim, and that device may be gone. So a new one is written.
+    bodies: list[Body] = [
+        claims.TaskClaim(task=task, lease_s=claims.LEASE_S_MAX) for task in sorted(needed - lasting)
+    ]
+    bodies += [
+        claims.TaskRelease(claims=(fence.id,))
+        for fence in fences
+        if fence.task not in needed and get_writer_replica(fence.by) == space.replica
+    ]
+    if bodies:
+        space.append_all([Draft(body=body) for body in bodies], Agent(name=claims.FENCE_NAME))
+    return bool(bodies)

@@ -1,0 +1,81 @@
+"""Who decides a task, and by which rule."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from waggle.errors import WaggleError
+from waggle.log.entry import DEVICE_CHARS, format_writer
+from waggle.ranking import ballot
+from waggle.ranking.rules import DEFAULT_RULE
+from waggle.ranking.votes import ANY_DEVICE, identify_voter
+from waggle.space import LocalSpace
+from waggle.state.tasks import Task, TaskAdd
+from waggle.utils.ids import REPLICA_CHARS
+from waggle.view.pools import filter_enrolled
+from waggle.view.trust import get_trusted_replicas, load_agent_names
+
+ANSWER_RULE = "trust > support > agreement > confidence"
+_DEVICE_ID = re.compile(rf"[0-9a-f]{{{DEVICE_CHARS},}}")
+
+
+def get_task_rule(body: TaskAdd) -> str:
+    """Return the ranking rule of the task `body`: its own, or else the default for its kind."""
+    if body.rule:
+        return body.rule
+    if not body.wants_answer:
+        return DEFAULT_RULE
+    if not body.electorate:
+        return ANSWER_RULE
+    voters = {identify_voter(voter, body.electorate) for voter in body.electorate}
+    return f"threshold({len(voters) // 2 + 1}) > {ANSWER_RULE}"
+
+
+def count_deciding_votes(space: LocalSpace, task: Task) -> dict[str, int]:
+    """Count, for each candidate of `task`, the named voters whose first vote approved it."""
+    if not task.body.electorate:
+        return {}
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
+    # An invited worker could otherwise decide alone, by voting under every name.
+    devices = trusted - filter_enrolled(db, trusted)
+    return ballot.count_first_approvals(db, task.id, task.body.electorate, devices)
+
+
+def resolve_electorate(space: LocalSpace, names: Iterable[str]) -> tuple[str, ...]:
+    """Return the electorate for `names`, each given as NAME, NAME@DEVICE or DEVICE/NAME."""
+    db = space.refresh_view()
+    agents = load_agent_names(db)
+    writers = (f"{replica}/{agent}" for replica in agents for agent in agents[replica])
+    printed = {format_writer(writer): writer for writer in writers}
+    devices = {*agents, *get_trusted_replicas(db, space.replica)}
+    electorate = []
+    for name in names:
+        agent, _, device = name.rpartition("@")
+        if "/" in name:
+            device, _, agent = name.partition("/")
+        if name in printed:  # it may be shortened or escaped
+            electorate.append(printed[name])
+        elif agent and _DEVICE_ID.fullmatch(device):
+            electorate.append(f"{_expand_device_id(device, devices)}/{agent}")
+        elif "/" in name:
+            electorate.append(name)
+        else:  # older versions know only the first form
+            electorate += [f"{space.replica}/{name}", f"{ANY_DEVICE}/{name}"]
+    return tuple(dict.fromkeys(electorate))
+
+
+def _expand_device_id(prefix: str, devices: Iterable[str]) -> str:
+    if len(prefix) == REPLICA_CHARS:
+        return prefix
+    matches = [device for device in devices if device.startswith(prefix)]
+    if len(matches) != 1:
+        raise WaggleError(
+            "ambiguous" if matches else "not_found",
+            f"the task was not added: --voter names the device {prefix}, which matches "
+            f"{len(matches)} of the devices known here",
+            "Run `waggle sync`, and take its id from `waggle members`. A name without a device "
+            "counts on any trusted one.",
+        )
+    return matches[0]
