@@ -318,13 +318,14 @@ class _Members:
     def trust(
         self,
         replica: str,
+        others: str | Sequence[str] = ...,
         *,
         reason: str = ...,
         operator: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Trust a device and accept its log. This applies here and on every device that has you as its operator."""
+        """Trust devices and accept their logs. This applies here and on every device that has you as its operator. `waggle init` prints a device's full id, which works before anything has been synced."""
     def distrust(
         self,
         replica: str,

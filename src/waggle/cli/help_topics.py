@@ -11,12 +11,13 @@ from waggle.commands.operation import load_command
 from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 
 ABOUT = """\
-Run several AI coding agents on one git repository, test what each one produces, and keep the best
-change."""
+Run several AI coding agents on one git repository, on any number of devices, and keep the best
+change or answer."""
 MAIN_COMMANDS = {
     "Run agents": ("race", "work", "task"),
-    "Review": ("status", "choose", "diff", "web"),
+    "Review": ("status", "choose", "diff", "vote", "web"),
     "Accept": ("apply", "land"),
+    "Coordinate devices": ("sync", "once"),
     "Set up": ("demo", "init", "doctor"),
 }
 """The sections of `waggle --help`."""

@@ -32,11 +32,11 @@ def complete(*arguments: str) -> list[str]:
     return [item.value for item in completer.get_completions([*arguments[:-1]], arguments[-1])]
 
 
-def test_root_help_shows_twelve_commands_and_the_topics(capsys: Capture) -> None:
+def test_root_help_shows_the_main_commands_and_the_topics(capsys: Capture) -> None:
     shown = get_output(capsys, "--help")
     assert list_rows(shown) == [
-        "race", "work", "task", "status", "choose", "diff", "web", "apply", "land", "demo", "init",
-        "doctor",
+        "race", "work", "task", "status", "choose", "diff", "vote", "web", "apply", "land", "sync",
+        "once", "demo", "init", "doctor",
     ]  # fmt: skip
     assert " ".join(shown.split()).endswith(
         "More: waggle help review | queue | forges | sync | agents | effects | maintenance | all | "

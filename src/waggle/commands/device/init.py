@@ -12,6 +12,7 @@ import psutil
 
 from waggle.clients import SETUP_PRESETS
 from waggle.commands.context import Context
+from waggle.commands.members.output import format_trust_command
 from waggle.commands.operation import operation, opt
 from waggle.commands.proposed_tests import EDIT_HINT, TABLE_HINT, ProposedServices, ProposedTests
 from waggle.errors import WaggleError
@@ -125,6 +126,8 @@ class Initialised(Model, frozen=True, kw_only=True):
     """The settings that would run the project's checks. `init` neither writes nor runs them."""
     services: ProposedServices | None = None
     """The proposed `[services]` and `[try]` tables. The checks in `proposal` may need them."""
+    trust_command: str | None = None
+    """The command that makes another device trust this one. None if there is no remote."""
 
 
 _ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
@@ -152,6 +155,9 @@ def _format_init(result: Initialised) -> Iterator[str]:
             yield f"to start the project's servers for each run, {TABLE_HINT}:"
             yield from (f"    {line}".rstrip() for line in result.services.toml.splitlines())
         yield from (f"note: {note}" for note in result.services.notes)
+    if result.trust_command:
+        yield "if you have other devices, run this on them (it accepts several ids):"
+        yield f"    {result.trust_command}"
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
         yield "next: waggle sync"
@@ -204,16 +210,17 @@ def init(
 
     owner, created, public_key = _create_store(context)
     services, service_keys = propose_services(context)
+    remotes = _add_remotes(context, remote)
+    has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
     # The first push is announced too, but by then it is too late to change the setting.
-    will_push = created and (
-        remote or "origin" in Git(repository.git_dir).run_text("remote").split()
-    )
+    will_push = created and has_remote
     return Initialised(
         replica=owner.replica,
         created=created,
         store=repository.store_dir,
         operator=public_key,
-        remotes=_add_remotes(context, remote),
+        remotes=remotes,
+        trust_command=format_trust_command(owner.replica) if has_remote else None,
         files=agent_plan.apply() if agent_plan else [],
         notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
         proposal=propose_test_settings(context, services=service_keys),

@@ -9,7 +9,12 @@ from typing import Annotated, Any
 from msgspec.structs import replace
 
 from waggle.commands.context import Context, Durable
-from waggle.commands.members.output import AgentShape, format_agent, list_agents
+from waggle.commands.members.output import (
+    AgentShape,
+    format_agent,
+    format_trust_command,
+    list_agents,
+)
 from waggle.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log import statements
@@ -261,6 +266,10 @@ class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
     """The id of its entry."""
     kind: str
     member: MemberShape
+    others: tuple[MemberShape, ...] = ()
+    """The further devices, if several were named."""
+    trust_command: str | None = None
+    """The command with which they trust this device, if one has signed nothing that is here."""
     notes: list[str]
     durable: Durable = Durable()
 
@@ -299,37 +308,43 @@ def _resolve_entry_id(context: Context, replica: str, text: str) -> str:
     return require_unique_match(prefix, matches, "entry in that log", hint)
 
 
+def _build_decision_fields(context: Context, replica: str, reason: str) -> dict[str, Any]:
+    """Return the fields that every unsigned decision about `replica` has."""
+    previous_ms = trust.get_last_decision_time(context.space.refresh_view(), replica)
+    return {
+        "replica": replica,
+        "reason": reason,
+        "made": context.space.next_decision_time(previous_ms),
+        "operator": "",
+        "signature": "",
+    }
+
+
 def _record_trust_decision(
     context: Context,
     kind: type[TrustDecision],
-    replica: str,
+    devices: Sequence[str],
     reason: str,
     *,
     include_operator: bool = False,
     **extra_fields: str | int,
 ) -> TrustDecisionRecorded:
-    """Sign and append a trust decision. `include_operator` also trusts the device's operator."""
+    """Sign and append a decision on all `devices`, or on none if one of them cannot be found.
+
+    `include_operator` also trusts their operators.
+    """
     space = context.space
     key = context.load_operator_key()
-    replica = resolve_replica_id(context, replica)
+    replicas = list(dict.fromkeys(resolve_replica_id(context, device) for device in devices))
     if "entry" in extra_fields:
-        extra_fields["entry"] = _resolve_entry_id(context, replica, str(extra_fields["entry"]))
-    fields: dict[str, Any] = {
-        "replica": replica,
-        "reason": reason,
-        "made": space.next_decision_time(
-            trust.get_last_decision_time(space.refresh_view(), replica)
-        ),
-        "operator": "",
-        "signature": "",
-    }
-    unsigned = [kind(**{**fields, **extra_fields})]
-    if include_operator:
-        unsigned.append(
-            AdoptOperator(
-                **fields, signer=trust.get_device_operator_key(space.refresh_view(), replica)
-            )
-        )
+        extra_fields["entry"] = _resolve_entry_id(context, replicas[0], str(extra_fields["entry"]))
+    unsigned = []
+    for replica in replicas:
+        fields = _build_decision_fields(context, replica, reason)
+        unsigned.append(kind(**{**fields, **extra_fields}))
+        if include_operator:
+            signer = trust.get_device_operator_key(space.refresh_view(), replica)
+            unsigned.append(AdoptOperator(**fields, signer=signer))
     try:
         body, *extra_bodies = [
             statements.sign_statement(key, item, item.get_bytes_to_sign(space.name))
@@ -341,19 +356,25 @@ def _record_trust_decision(
         ) from error
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
-    (member,) = (item for item in list_replicas(space) if item.replica == body.replica)
-    own_operators = frozenset(space.config.operators)
-    operator_pending = include_operator and not trust.get_delegated_operators(
-        space.refresh_view(), own_operators
-    ).get(replica)
+    known = {item.replica: item for item in list_replicas(space)}
+    decisions = [body, *(extra for extra in extra_bodies if isinstance(extra, kind))]
+    distrusted = space.get_distrusted_replicas()
+    notes = []
+    for decision in decisions:
+        subject = f"{shorten_id(decision.replica)}: " if len(decisions) > 1 else ""
+        for note in _list_decision_notes(decision, known[decision.replica], distrusted):
+            notes.append(subject + note)
+    signers = trust.get_delegated_operators(space.refresh_view(), frozenset(space.config.operators))
+    is_pending = include_operator and not all(signers.get(replica) for replica in replicas)
+    if is_pending:
+        notes.append(_NO_OPERATOR_ENTRIES_NOTE)
     return TrustDecisionRecorded(
         decree=written.id,
         kind=body.KIND,
-        member=_build_member_model(member),
-        notes=[
-            *_list_decision_notes(body, member, space.get_distrusted_replicas()),
-            *([_NO_OPERATOR_ENTRIES_NOTE] if operator_pending else []),
-        ],
+        member=_build_member_model(known[body.replica]),
+        others=tuple(_build_member_model(known[replica]) for replica in replicas[1:]),
+        notes=notes,
+        trust_command=format_trust_command(space.replica) if is_pending else None,
         durable=Durable(frame=True),
     )
 
@@ -388,13 +409,19 @@ def _list_decision_notes(
 
 
 def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
-    member = result.member
     label = _DECISION_LABELS.get(result.kind, result.kind)
-    yield (
-        f"{label}: {member.admitted} of {format_count(member.entries, 'entry')} from "
-        f"{shorten_id(member.id)} now accepted"
-    )
+    for member in (result.member, *result.others):
+        device = shorten_id(member.id)
+        if member.entries:
+            entries = format_count(member.entries, "entry")
+            yield f"{label}: {member.admitted} of {entries} from {device} now accepted"
+        else:
+            yield f"{label}: {device}, from which nothing has arrived yet"
     yield from (f"note: {note}" for note in result.notes)
+    if result.trust_command:
+        place = "on each of them" if result.others else "on that device"
+        yield f"to be trusted in return, run this {place}, unless you already have:"
+        yield f"    {result.trust_command}"
 
 
 ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
@@ -409,21 +436,25 @@ ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
 def members_trust(
     context: Context,
     replica: ReplicaArg,
+    others: Annotated[tuple[str, ...], arg("[DEVICE]...", "further devices to trust")] = (),
     *,
     reason: ReasonOpt = "",
     operator_: Annotated[
         bool, opt("also accept what its operator signs (for your own other devices)")
     ] = False,
 ) -> TrustDecisionRecorded:
-    """Trust a device and accept its log.
+    """Trust devices and accept their logs.
 
-    This applies here and on every device that has you as its operator.
+    This applies here and on every device that has you as its operator. `waggle init` prints a
+    device's full id, which works before anything has been synced.
     """
     if not (reason or operator_):
         raise WaggleError(
             "usage", "a reason is required", "Add --reason TEXT. Other members can read it."
         )
-    return _record_trust_decision(context, Trust, replica, reason, include_operator=operator_)
+    return _record_trust_decision(
+        context, Trust, [replica, *others], reason, include_operator=operator_
+    )
 
 
 @operation(
@@ -445,7 +476,7 @@ def members_distrust(
 
     Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
     """
-    return _record_trust_decision(context, Distrust, replica, reason, last=after)
+    return _record_trust_decision(context, Distrust, [replica], reason, last=after)
 
 
 @operation(
@@ -465,4 +496,4 @@ def members_admit(
 
     Use this for entries dated in the future, or to choose one history of a forked log.
     """
-    return _record_trust_decision(context, Admit, replica, reason, entry=entry)
+    return _record_trust_decision(context, Admit, [replica], reason, entry=entry)
