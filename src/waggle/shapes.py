@@ -123,6 +123,7 @@ from waggle.commands.shared_files.share import (
     SharedItems,
     SharedList,
 )
+from waggle.commands.status.assignments import Assignment
 from waggle.commands.status.prime import Prime
 from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
 from waggle.commands.status.token_budget import Section
@@ -231,6 +232,7 @@ __all__ = [
     "AskEnd",
     "Asked",
     "AskedFor",
+    "Assignment",
     "AttachedCommits",
     "Audit",
     "BadLine",

@@ -429,7 +429,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskRows:
-        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed and not waiting for another task."""
+        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to another agent."""
     def show(
         self,
         task: TaskLike | None = ...,

@@ -152,8 +152,9 @@ def _fold_lease_updates(
 # --- Queries -------------------------------------------------------------------------------------
 
 _ACTIVE = "released=0 AND ends_ms>? AND taken_over=0"
-UNCLAIMED_SQL = f"NOT EXISTS(SELECT 1 FROM task_claim c WHERE c.task = task.id AND {_ACTIVE})"
-"""The condition that a `task` row has no active claim. Its parameter is the time."""
+_WORKING = f"{_ACTIVE} AND placeholder=0"
+UNCLAIMED_SQL = f"NOT EXISTS(SELECT 1 FROM task_claim c WHERE c.task = task.id AND {_WORKING})"
+"""The condition that nobody is working on a `task` row. Its parameter is the time."""
 
 
 class Claim(Struct, frozen=True):
@@ -193,6 +194,12 @@ def list_active_claims(
 def find_winning_claim(db: sqlite3.Connection, task: str, now_ms: int) -> Claim | None:
     """Return the winning claim on a task, or None if the task is unclaimed."""
     return next(iter(list_active_claims(db, task, now_ms, 1)), None)
+
+
+def find_working_claim(db: sqlite3.Connection, task: str, now_ms: int) -> Claim | None:
+    """Return the first active claim on a task that is not a placeholder, if there is one."""
+    condition = f"task=? AND {_WORKING} ORDER BY at, by, id LIMIT 1"
+    return next(iter(_select_claims(db, condition, task, now_ms)), None)
 
 
 def read_winning_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]:

@@ -34,5 +34,5 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),
-    LazyFold("tasks", 12, "5e77b9fc", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("tasks", 13, "d9e65b24", "forge task", "state.tasks:TASK_FOLD"),
 )

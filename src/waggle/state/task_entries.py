@@ -99,6 +99,8 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a candidate is accepted only after the operator has approved it."""
     assignee: Name = msgspec.field(default="", name="worker")
     """The agent that must work on it, or empty for any. Stored as `worker`, to sort after `at`."""
+    file_seq: Name = ""
+    """The number that its author gave it in a task file, as in `[seq:143]`."""
     onto: BranchName = ""
     """The branch that it was added for. state/targets.py says which one applies now."""
     pins_base: bool = False

@@ -4,12 +4,23 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from typing import Literal
 
 from waggle.state import claims
+from waggle.state.assignees import find_start_obstacle
 from waggle.state.forge_entries import ForgeTask
 from waggle.state.task_entries import State
-from waggle.state.tasks import BLOCKED, COLUMNS, HAS_TARGET, READY, STUCK, Task, row_to_task
+from waggle.state.tasks import (
+    ASSIGNED,
+    BLOCKED,
+    COLUMNS,
+    HAS_TARGET,
+    READY,
+    STUCK,
+    Task,
+    row_to_task,
+)
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
 from waggle.utils.sqlite import query_int
@@ -43,16 +54,35 @@ class Counts(Model, frozen=True, kw_only=True):
 
 
 def list_ready_tasks(
-    db: sqlite3.Connection, now_ms: int, limit: int, labels: Sequence[str] = ()
+    db: sqlite3.Connection,
+    now_ms: int,
+    limit: int,
+    labels: Sequence[str] = (),
+    agent: str | None = None,
 ) -> list[Task]:
     """Return up to `limit` (-1 for all) ready, unclaimed tasks, by priority, age and id.
 
-    The cost is proportional to the tasks returned, the claimed tasks skipped and, with `labels`,
-    the tasks that have those labels.
+    With `agent`, return only those that it may start. The cost is proportional to the tasks
+    returned or skipped and, with `labels`, the tasks that have those labels.
     """
     condition = f"{READY}{_LABEL_FILTER * len(labels)} AND {claims.UNCLAIMED_SQL}"
-    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_ready WHERE {condition} {_ORDER} LIMIT ?"
-    return [row_to_task(db, row) for row in db.execute(query, (*labels, now_ms, limit))]
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_ready WHERE {condition} {_ORDER}"
+    ready: list[Task] = []
+    with closing(db.execute(query, (*labels, now_ms))) as rows:
+        for row in rows:
+            if len(ready) == limit:
+                break
+            task = row_to_task(db, row)
+            if agent is None or find_start_obstacle(agent, task.body.assignee) is None:
+                ready.append(task)
+    return ready
+
+
+def list_unstarted_assigned_tasks(db: sqlite3.Connection, now_ms: int) -> list[Task]:
+    """Return the open tasks with an assignee on which nobody is working, by priority and age."""
+    condition = f"{ASSIGNED} AND {claims.UNCLAIMED_SQL}"
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_assigned WHERE {condition} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query, (now_ms,))]
 
 
 def list_tasks(
@@ -163,7 +193,8 @@ def _count_workable_and_claimed(db: sqlite3.Connection, now_ms: int) -> tuple[in
             f"SELECT {READY} FROM task WHERE id = ? AND visible = 1 AND state = 'open'",
             (task,),
         ).fetchone()
-        for task in claims.read_winning_claims(db, now_ms)
+        for task, active in claims.group_active_claims_by_task(db, now_ms).items()
+        if not all(claim.placeholder for claim in active)
     ]
     ready_flags = [row[0] for row in claimed if row is not None]
     return _count_with_index(db, "task_ready", READY), sum(ready_flags), len(ready_flags)

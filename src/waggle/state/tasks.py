@@ -89,6 +89,7 @@ READY = "visible = 1 AND state = 'open' AND blockers = 0"
 """The condition for a ready task. Its partial index is used only for exactly this text."""
 BLOCKED = "visible = 1 AND state = 'open' AND blockers > 0"
 STUCK = "visible = 1 AND state = 'open' AND gone > 0"
+ASSIGNED = """visible = 1 AND state = 'open' AND instr(coalesce(now, body), '"worker":')"""
 HAS_TARGET = """instr(body, '"onto":')"""
 """The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
 WANTS_ANSWER = """instr(body, '"wants_answer":')"""
@@ -105,6 +106,7 @@ CREATE INDEX task_state ON task(state, priority, at) WHERE visible = 1;
 CREATE INDEX task_ready ON task(priority, at) WHERE {READY};
 CREATE INDEX task_blocked ON task(priority, at) WHERE {BLOCKED};
 CREATE INDEX task_stuck ON task(priority, at) WHERE {STUCK};
+CREATE INDEX task_assigned ON task(priority, at) WHERE {ASSIGNED};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
 CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
 CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
@@ -141,7 +143,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 12
+    version = 13
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS

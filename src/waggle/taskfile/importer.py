@@ -27,6 +27,7 @@ from waggle.taskfile.list_plan import ListPlan, plan_import, preview_plan
 from waggle.taskfile.matching import digest_text, find_known_issues, find_moved_list, match_items
 from waggle.taskfile.queue_file import QueueFile, parse_queue_file, render_queue_and_save_snapshot
 from waggle.taskfile.queue_import import QueueImporter, preview_queue_edits
+from waggle.taskfile.rows import get_task_number
 from waggle.taskfile.snapshot import QueueSnapshot
 from waggle.taskfile.source import Source, load_source
 from waggle.taskfile.writer import EntryWriter, ImportOutcome
@@ -175,7 +176,7 @@ def _find_tasks_from_elsewhere(
         records = [
             ImportedTask(task=task, values=read_body_values(task.body), last_entry=task.id)
             for task in tasks.list_visible_tasks(space.refresh_view())
-            if (str(task.seq), task.body.title) in numbered
+            if (get_task_number(task), task.body.title) in numbered
         ]
     # Tasks that only the other file has must not be removed.
     records = list(match_items(task_list, records).values())

@@ -70,6 +70,11 @@ class QueueLine(Struct, frozen=True, kw_only=True):
     """Read-only annotations added by waggle, such as `conflict:title`."""
 
 
+def select_lasting_number(seq: str) -> str:
+    """Return `seq` if it is a number that its task keeps, or "" if it is only a label."""
+    return seq if re.fullmatch(r"[0-9][0-9.]{0,17}", seq) else ""
+
+
 def starts_with_attribute(text: str) -> bool:
     """Return whether `text` starts with a known task attribute."""
     match = _ATTRIBUTE.match(_STATE_KEYWORD.sub("", text, count=1))

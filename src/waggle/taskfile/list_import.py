@@ -75,7 +75,9 @@ class ListImporter:
         }
         self._additions[self.source, item] += 1
         draft = Draft(
-            body=structs.replace(self.writer.build_template(step.item.tests), **settings),
+            body=structs.replace(
+                self.writer.build_template(step.item.tests), file_seq=step.item.number, **settings
+            ),
             key=f"page {self.source} add {item} {self._additions[self.source, item]}",
             content=prompts.build_prompt_attachment(step.prompt),
         )

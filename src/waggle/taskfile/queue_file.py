@@ -34,7 +34,7 @@ from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.import_keys import find_replacement_tasks
 from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
-from waggle.taskfile.rows import build_content_and_snapshot, build_task_row
+from waggle.taskfile.rows import build_content_and_snapshot, build_task_row, get_task_number
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
 from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
@@ -181,7 +181,10 @@ def _reconstruct_snapshot(
     """
     db = space.refresh_view()
     all_tasks = (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db))
-    tasks_by_seq = group_by(all_tasks, lambda task: str(task.seq))
+    tasks_by_seq = group_by(all_tasks, get_task_number)
+    # Earlier versions render every task with its entry's seq.
+    renumbered = (task for task in all_tasks if get_task_number(task) != str(task.seq))
+    tasks_by_legacy_seq = group_by(renumbered, lambda task: str(task.seq))
     rows: dict[str, RenderedLine] = {}
     for entry in parsed.entries:
         try:
@@ -190,8 +193,12 @@ def _reconstruct_snapshot(
             continue
         if not line.seq or entry.is_unmarked:
             continue
-        seq, _, replica = line.seq.partition("@")
-        numbered = [task for task in tasks_by_seq.get(seq, ()) if task.by.startswith(replica)]
+        seq, _, suffix = line.seq.partition("@")
+        numbered = [
+            task
+            for task in (*tasks_by_seq.get(seq, ()), *tasks_by_legacy_seq.get(seq, ()))
+            if task.by.startswith(suffix) or task.id.startswith(suffix)
+        ]
         matches = _find_tasks_ever_titled(space, numbered, line.title, edited=edited)
         if len(matches) != 1:
             raise WaggleError(

@@ -24,7 +24,7 @@ from waggle.taskfile.document import TaskEntry
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.import_keys import read_import_keys
-from waggle.taskfile.line import QueueLine
+from waggle.taskfile.line import QueueLine, select_lasting_number
 from waggle.taskfile.matching import digest_text
 from waggle.taskfile.queue_file import QueueFile
 from waggle.taskfile.writer import (
@@ -184,6 +184,7 @@ class QueueImporter:
         body = structs.replace(
             self.writer.build_template(line.tests),
             title=line.title,
+            file_seq=select_lasting_number(line.seq),
             depends=self._resolve_dependencies(line),
             priority=DEFAULT_PRIORITY if line.priority is None else line.priority,
             labels=line.labels,

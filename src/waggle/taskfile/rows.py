@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sqlite3
-from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from waggle.log.entry import format_writer
@@ -15,8 +14,10 @@ from waggle.state.tasks import Task
 from waggle.taskfile.document import QueueContent
 from waggle.taskfile.line import (
     QueueLine,
+    select_lasting_number,
 )
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
+from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
 
 ROWS_MAX = 20_000
@@ -54,7 +55,9 @@ def build_content_and_snapshot(
     rows = []
     for task in [*section_tasks, *in_place]:
         claim = holders.get(task.id) if task.state == "open" else None
-        agent = format_writer(claim.by, own_replica) if claim else ""
+        if claim and claim.placeholder and (task.blockers or not task.body.assignee):
+            claim = None
+        agent = format_writer(claim.by, own_replica) if claim and not claim.placeholder else ""
         row = _build_row(db, task, numbers, agent, may_be_in_cycle=task.id in cycle_suspects)
         rows.append(row)
         if task.id in pinned or task.state != "open":
@@ -80,21 +83,33 @@ def build_task_row(db: sqlite3.Connection, task: Task) -> RenderedLine:
     return _build_row(db, task, _assign_numbers(db, [task]), "")
 
 
-def _assign_numbers(db: sqlite3.Connection, listed_tasks: Sequence[Task]) -> dict[str, str]:
-    """Return each task's number in the file, which is the seq of the entry that added it.
+def get_task_number(task: Task) -> str:
+    """Return the number that its author gave it, or else the seq of the entry that added it."""
+    return select_lasting_number(task.body.file_seq) or str(task.seq)
 
-    If two logs have a task with the same seq, the replica id is appended.
+
+def _assign_numbers(db: sqlite3.Connection, listed_tasks: Sequence[Task]) -> dict[str, str]:
+    """Return each task's number in the file.
+
+    Of several tasks with one number, the oldest whose author chose it keeps it. The others get a
+    suffix: the task's id if the number was chosen, and else the replica's.
     """
     tasks_by_id = {task.id: task for task in listed_tasks}
     dependency_ids = {
         dependency for task in listed_tasks for dependency in task.body.depends
     } - tasks_by_id.keys()
     tasks_by_id |= {task.id: task for task in tasks.list_tasks_by_id(db, dependency_ids)}
-    counts = Counter(task.seq for task in tasks_by_id.values())
-    numbers = {
-        task.id: str(task.seq) if counts[task.seq] == 1 else f"{task.seq}@{task.by[:REPLICA_CHARS]}"
-        for task in tasks_by_id.values()
-    }
+    numbers = {}
+    oldest_first = sorted(tasks_by_id.values(), key=lambda task: (task.at, task.id))
+    for number, sharing in group_by(oldest_first, get_task_number).items():
+        owner = next((task for task in sharing if task.body.file_seq), None)
+        for task in sharing:
+            if len(sharing) == 1 or task is owner:
+                numbers[task.id] = number
+            elif task.body.file_seq:
+                numbers[task.id] = f"{number}@{shorten_id(task.id)}"
+            else:
+                numbers[task.id] = f"{number}@{task.by[:REPLICA_CHARS]}"
     return numbers | {
         dependency: shorten_id(dependency)
         for dependency in dependency_ids

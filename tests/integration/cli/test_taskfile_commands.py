@@ -281,7 +281,9 @@ def test_handwritten_queue_file_is_tagged_on_request(workspace: Workspace) -> No
     assert len(workspace.json("import", "--rewrite")["added"]) == 3
     assert list_titles(workspace) == ["build it", "push it", "rest"]
     text = (workspace.repo_root / "QUEUE.md").read_text()
-    assert text.startswith("# Ours\n\n- [seq:1] build it\n- [seq:2] [depends:1] [agent:deploy] ")
+    assert text.startswith(
+        "# Ours\n\n- [seq:142] build it\n- [seq:143] [depends:142] [agent:deploy] "
+    )
     assert "\n- [ ] [seq:3] rest\n" in text
     again = workspace.json("import")
     assert not again["added"]

@@ -40,6 +40,7 @@ def add(world: GeneratorState) -> TaskAdd:
     rng = world.random
     return TaskAdd(
         title=rng.choice((*TITLES, f"task {rng.randrange(3)}")),
+        file_seq=rng.choice(("", "", "143")),
         priority=rng.choice((5, 5, 0, 9)),
         labels=tuple(rng.choices(LABELS, k=rng.randrange(3))),
         depends=choose_ids(world, world.tasks, 2),

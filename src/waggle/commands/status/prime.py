@@ -32,6 +32,7 @@ from waggle.commands.tasks.output import (
 )
 from waggle.log.entry import format_writer
 from waggle.state import task_lists
+from waggle.state.assignees import find_start_obstacle
 from waggle.state.facts import FACTS
 from waggle.state.tasks import Task
 from waggle.sync.replication_status import load_remote_statuses
@@ -110,11 +111,26 @@ def build_ready_section(
         lines=tuple(
             f"{shorten_id(task.id)} p{task.body.priority} "
             f"{quote_untrusted(task.body.title, _TITLE_BYTES)}"
+            f"{' (assigned to you)' if task.body.assignee else ''}"
             f"{_format_resume_hint(db, replica, task.id)}"
             for task in tasks
         ),
         total=total,
         more="waggle task ready",
+    )
+
+
+def build_assigned_section(blocked: list[Task]) -> Section:
+    """Return the tasks that are assigned to the agent but wait for others."""
+    return Section(
+        name="assigned to you, but blocked",
+        lines=tuple(
+            f"{shorten_id(task.id)} {quote_untrusted(task.body.title, _TITLE_BYTES)}: "
+            f"waits for {format_count(task.blockers, 'task')}"
+            for task in blocked[:LINES_MAX]
+        ),
+        total=len(blocked),
+        more="waggle task list",
     )
 
 
@@ -324,10 +340,22 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
     ready = list_claimable_tasks(context)[:LINES_MAX]
     agents = {f"{agent.replica}/{agent.name}": agent for agent in list_agents(context)}
     own_agent = agents.pop(writer, None)
+    ready_count = task_lists.count_ready(db, now_ms)
+    blocked = []
+    for task in task_lists.list_unstarted_assigned_tasks(db, now_ms):
+        is_blocked = task.blockers > 0
+        obstacle = find_start_obstacle(
+            context.agent.name, task.body.assignee, is_blocked=is_blocked
+        )
+        if obstacle == "blocked":
+            blocked.append(task)
+        elif obstacle and not is_blocked:
+            ready_count -= 1
     sections = [
         build_clock_skew_section(db),
         build_claims_section(db, context.space.replica, claims),
-        build_ready_section(db, context.space.replica, ready, task_lists.count_ready(db, now_ms)),
+        build_ready_section(db, context.space.replica, ready, ready_count),
+        build_assigned_section(blocked),
         build_stuck_section(context),
         build_unvoted_candidates_section(unvoted),
         build_fact_conflicts_section(db),

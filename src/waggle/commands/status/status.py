@@ -32,6 +32,7 @@ from waggle.commands.queue_notices import (
     load_cached_notices,
 )
 from waggle.commands.shared_files.scan import sync_shared_files
+from waggle.commands.status.assignments import Assignment, format_assignments, list_assignments
 from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.status.summary import (
     RECENT_CANDIDATES,
@@ -179,6 +180,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The attempts in progress, on this device and on others."""
     notices: tuple[QueueNotice, ...] = ()
     """The tasks that do not start or land until a person acts."""
+    assignments: tuple[Assignment, ...] = ()
+    """The tasks that wait for their assignees."""
     other_targets: dict[str, int] = msgspec.field(default_factory=dict)
     """The number of tasks that have yet to land on each other branch."""
     older_devices: tuple[str, ...] = ()
@@ -193,6 +196,7 @@ def _format_status(result: StatusShape) -> Iterator[str]:
     if result.older_devices:
         yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
     yield from _format_running(result.running)
+    yield from format_assignments(result.assignments)
     yield from format_linked_tasks(result.forge)
     if result.work:
         yield from format_queue_summary(result.work)
@@ -284,6 +288,7 @@ def status(context: Context) -> StatusShape:
         race=_find_latest_race(context),
         work=work,
         notices=load_cached_notices(space),
+        assignments=list_assignments(space),
         other_targets=count_tasks_of_other_targets(space, work.onto if work else ""),
         older_devices=list_older_devices(space),
         race_questions=tuple(list_tasks_awaiting_answer(context)),

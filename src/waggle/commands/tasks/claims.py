@@ -23,13 +23,15 @@ from waggle.ledger import task_locks
 from waggle.log.entry import format_writer
 from waggle.space import Draft
 from waggle.state import claims, tasks
+from waggle.state.assignees import find_start_obstacle
 from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
 from waggle.state.fields import read_write_ids
 from waggle.state.task_entries import SUPERSEDED_MAX
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
+from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, format_epoch_ms, shorten_id
+from waggle.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
 
 if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
@@ -79,7 +81,7 @@ def _format_claim(result: Taken) -> Iterator[str]:
         arguments=(
             Arg("task", "task id; default the first ready one"),
             Arg("lease", "seconds"),
-            Arg("anyway", "take over from its holder"),
+            Arg("anyway", "even if it is another's"),
             Arg("exclusive", "exclude other devices; needs a ledger"),
         ),
     ),
@@ -100,7 +102,9 @@ def task_take(
             maximum=LEASE_S_MAX,
         ),
     ] = LEASE_S,
-    anyway: Annotated[bool, opt("take the task over from its current holder")] = False,
+    anyway: Annotated[
+        bool, opt("take the task even if it is claimed, blocked or assigned to another agent")
+    ] = False,
     exclusive: Annotated[
         bool,
         opt(
@@ -129,8 +133,8 @@ def task_take(
             f"`waggle task edit {shorten_id(selected.id)} --state open`.",
         )
     winner = claims.find_winning_claim(context.space.refresh_view(), selected.id, now_ms)
-    if winner is not None and winner.by != writer and not anyway:
-        return _build_claim_result(context, selected.id, None)
+    if not anyway and (refusal := _find_refusal(context, selected, now_ms)):
+        return refusal
     reservation = None
     if exclusive:
         is_ours, selected, reservation = _reserve_in_ledger(
@@ -138,7 +142,7 @@ def task_take(
         )
         if not is_ours:
             return _build_claim_result(context, selected.id, None, reservation)
-    if winner is not None and winner.by == writer:
+    if winner is not None and winner.by == writer and not winner.placeholder:
         context.append(TaskRenew(claim=winner.id, lease_s=lease))
         outcome = _build_own_claim_result(context, winner.id, reservation)
         return (
@@ -147,6 +151,35 @@ def task_take(
             else outcome
         )
     return _append_claim(context, selected.id, lease, reservation, now_ms, anyway=anyway)
+
+
+def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
+    """Return the outcome for a caller that may not start `task`, or None if it may."""
+    holder = claims.find_working_claim(context.space.refresh_view(), task.id, now_ms)
+    if holder is not None and holder.by == context.writer:
+        return None  # it has already started
+    assignee = task.body.assignee
+    obstacle = find_start_obstacle(
+        context.agent.name,
+        assignee,
+        is_blocked=bool(assignee and task.blockers),  # others may be claimed ahead of time
+        is_claimed=holder is not None,
+    )
+    if obstacle is None:
+        return None
+    refusal = _build_claim_result(context, task.id, None)
+    if obstacle == "claimed":
+        return refusal
+    if obstacle == "assigned":
+        reason = (
+            f"it is assigned to {quote_untrusted(assignee, NAME_CHARS_MAX)}, and you are acting "
+            f"as {quote_untrusted(context.agent.name, NAME_CHARS_MAX)}"
+        )
+    else:
+        reason = f"it waits for {format_count(task.blockers, 'unfinished task')}"
+    take_command = context.format_follow_up_command("task take")
+    next_step = f"take another with `{take_command}`, or add --anyway if the user wants that"
+    return replace(refusal, note=f"not claimed: {reason}; {next_step}")
 
 
 def _append_claim(
@@ -158,12 +191,12 @@ def _append_claim(
     *,
     anyway: bool,
 ) -> Taken:
-    """Claim `task`, replacing expired claims and the caller's own, or with `anyway` all claims."""
+    """Claim `task`, replacing all claims with `anyway`, and else those that are no obstacle."""
     active_claims = claims.list_unreleased_claims(context.space.refresh_view(), task)
     over = [
         other.id
         for other in active_claims
-        if anyway or other.by == context.writer or not other.is_active(now_ms)
+        if anyway or other.placeholder or other.by == context.writer or not other.is_active(now_ms)
     ]
     claim = TaskClaim(task=task, lease_s=lease_s, over=tuple(over[:SUPERSEDED_MAX]))
     written, _ = context.append(claim)
@@ -215,13 +248,17 @@ def _reserve_in_ledger(
 def _build_no_ready_task_error(context: Context, now_ms: int) -> WaggleError:
     """Return the error for a queue in which no task is available."""
     db = context.space.refresh_view()
-    claimed_ids = [claim.task for claim in list_own_claims(context) if claim.is_active(now_ms)]
+    claimed_ids = [
+        claim.task
+        for claim in list_own_claims(context)
+        if claim.is_active(now_ms) and not claim.placeholder
+    ]
     for task in tasks.list_tasks_by_id(db, claimed_ids):
         if task.state == "open":
             hint = f"Continue with your own task: `waggle task show {shorten_id(task.id)}`."
             break
     else:
-        hint = "Run `waggle task list` to see which tasks are claimed or blocked."
+        hint = "Run `waggle task list` to see which tasks are claimed, blocked or assigned."
     return WaggleError("not_found", "no task is ready", hint)
 
 

@@ -122,7 +122,7 @@ def _format_task_rows(result: TaskRows) -> Iterator[str]:
 
 def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
     if not result.tasks:
-        yield "no task is ready; run `waggle task list` to see what is blocked"
+        yield "no task is ready; run `waggle task list` to see what is blocked or assigned"
     yield from _format_task_rows(result)
 
 
@@ -137,11 +137,12 @@ def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
 def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) -> TaskRows:
     """List tasks that are ready to be claimed.
 
-    A task is ready if it is open, unclaimed and not waiting for another task.
+    A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to
+    another agent.
     """
     now_ms = context.runtime.now_ms()
     matches = task_lists.list_ready_tasks(
-        context.space.refresh_view(), now_ms, limit + 1 if limit else -1, label
+        context.space.refresh_view(), now_ms, limit + 1 if limit else -1, label, context.agent.name
     )
     return _build_task_rows(context, matches, limit)
 

@@ -141,7 +141,7 @@ def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
 
 
 def list_claimable_tasks(context: Context) -> list[Task]:
-    """Return the ready tasks in the order in which this device should claim them.
+    """Return the tasks that the caller may start, in the order in which it should claim them.
 
     Tasks are ordered by priority and then by age. If other devices take part, ties are shuffled per
     device, because all devices would otherwise claim the same task until they sync.
@@ -152,7 +152,7 @@ def list_claimable_tasks(context: Context) -> list[Task]:
         return task.body.priority, blake2b(f"{space.replica}{task.id}".encode()).digest()
 
     ready_tasks = task_lists.list_ready_tasks(
-        space.refresh_view(), context.runtime.now_ms(), READY_MAX
+        space.refresh_view(), context.runtime.now_ms(), READY_MAX, agent=context.agent.name
     )
     return (
         sorted(ready_tasks, key=sort_key)
@@ -203,6 +203,7 @@ def _query_task_row(
     fields = tasks.read_task_fields(db, task.id)
     winner = claims.find_winning_claim(db, task.id, now_ms)
     own_claims = claims.list_writer_claims(db, writer, now_ms, task.id)
+    own_claims = [claim for claim in own_claims if not claim.placeholder]
     base = build_task_model(task, candidates.count_for_task(db, task.id))
     return TaskRow(
         **{name: getattr(base, name) for name in TaskShape.__struct_fields__},
@@ -356,7 +357,8 @@ def list_claimed_tasks(context: Context) -> list[ClaimedTask]:
     db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
     newest: dict[str, Claim] = {}
     for claim in list_own_claims(context):
-        newest.setdefault(claim.task, claim)
+        if not claim.placeholder:
+            newest.setdefault(claim.task, claim)
     claimed = []
     for task in tasks.list_tasks_by_id(db, newest):
         winner = claims.find_winning_claim(db, task.id, now_ms)

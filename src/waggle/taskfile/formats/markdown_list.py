@@ -22,6 +22,7 @@ from waggle.taskfile.line import (
     has_checkbox,
     looks_done,
     parse_line,
+    select_lasting_number,
 )
 from waggle.utils.text import format_count
 
@@ -109,6 +110,7 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
     return SourceTask(
         line=entry.number,
         id=line.seq,
+        number=select_lasting_number(line.seq),
         title=line.title,
         details=details,
         status=STATUS_BY_STATE[state],

@@ -26,6 +26,8 @@ class SourceTask(Struct, kw_only=True):
     """Its line number, or 0 in formats whose line numbers are unknown."""
     id: str = ""
     """The name by which other tasks in the file refer to it, if it has one."""
+    number: str = ""
+    """Its `[seq:N]`, which rendered files keep."""
     details: str = ""
     status: Status = "open"
     status_text: str = ""
