@@ -25,6 +25,7 @@ from waggle.commands.device.init import Initialised
 from waggle.commands.device.services import DeclaredService, ServiceList
 from waggle.commands.device.skip_refused import Skipped
 from waggle.commands.device.sync import SpaceSynced, Synced
+from waggle.commands.effect_status import EffectTask
 from waggle.commands.effects.effects import (
     Approved,
     AskedFor,
@@ -182,7 +183,7 @@ from waggle.state.branch import (
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.costs import Cost
 from waggle.state.duplicate_titles import Similar
-from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
+from waggle.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.state.facts import FactAssert, FactRetract
 from waggle.state.file_saves import FileOffer, FileSave
 from waggle.state.forge_entries import (
@@ -280,9 +281,11 @@ __all__ = [
     "Durable",
     "EffectApproval",
     "EffectEnd",
+    "EffectReport",
     "EffectRequest",
     "EffectRequested",
     "EffectRow",
+    "EffectTask",
     "Effects",
     "Enroll",
     "EntryList",

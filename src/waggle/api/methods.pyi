@@ -890,7 +890,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> QueueRunResult:
-        """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests."""
+        """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task that is assigned to an effect in this clone's effects.toml runs it, which needs no agent."""
     def next(
         self,
         onto: str | None = ...,

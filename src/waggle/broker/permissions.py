@@ -31,6 +31,7 @@ from waggle.ranking import candidates, rulings
 from waggle.space import LocalSpace
 from waggle.space_handle import SpaceHandle
 from waggle.state import agent_questions, facts, forge, remarks, runs, steering, task_lists, tasks
+from waggle.state.effect_tasks import is_ordered
 from waggle.state.registry import FOLDS
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.utils.parsing import InputLimitError, read_limited
@@ -419,7 +420,8 @@ def _require_own_task(context: BrokerContext, request: Any) -> None:  # noqa: AN
             "or closed",
             "Work on it in your working tree. Its contents become your candidate when you exit.",
         )
-    if task.by != context.writer:
+    # A person may have used the agent's name, or have assigned its task to an effect since.
+    if task.by != context.writer or is_ordered(context.space.view.db, task):
         raise _build_not_allowed_error(
             f"task {shorten_id(task.id)} is not available to agents in this race", _CONTINUE_HINT
         )

@@ -24,7 +24,7 @@ from hashlib import blake2b
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError
+from waggle.errors import BusyError, WaggleError
 from waggle.ledger import effects
 from waggle.ledger.base import Ledger, WriteConflictError, validate_name
 from waggle.ledger.effects import PREFIX, Effect
@@ -236,20 +236,38 @@ class EffectDirectory:
 
     # --- reconciling an earlier attempt -----------------------------------------------------------
 
+    def settle(self, value: bytes) -> Effect:
+        """Record the known end of the attempt in the ledger's `value`, without starting another."""
+        effect = effects.decode_effect(value)
+        try:
+            with self.acquire():
+                settled = self._apply_known_outcome(effect)
+                if settled != effect:
+                    self._ledger.put(PREFIX + self._key, effects.encode_effect(settled), value)
+                return settled
+        except BusyError:  # it is running on this device
+            return effect
+        except WriteConflictError as conflict:
+            return effects.decode_optional_effect(conflict.current) or effect
+
+    def _apply_known_outcome(self, effect: Effect) -> Effect:
+        outcome = self._find_outcome(effect)
+        if outcome is not None:
+            return effects.apply_outcome(effect, outcome)
+        if effect.state == "running" and effects.is_overdue(effect, self._now_ms()):
+            reason = "its device did not report back in time"
+            return effects.apply_outcome(
+                effect, EffectOutcome(state="in doubt", ended_ms=0, said=reason)
+            )
+        return effect
+
     def _reconcile_attempt(
         self, effect: Effect, request: OnceRequest, deadline_ms: int
     ) -> Effect | None:
         """Return `effect` with what is known of its last attempt, or None to run it again."""
         if effect.state == "open":
             return effect
-        outcome = self._find_outcome(effect)
-        if outcome is not None:
-            effect = effects.apply_outcome(effect, outcome)
-        elif effect.state == "running" and effects.is_overdue(effect, self._now_ms()):
-            reason = "its device did not report back in time"
-            effect = effects.apply_outcome(
-                effect, EffectOutcome(state="in doubt", ended_ms=0, said=reason)
-            )
+        effect = self._apply_known_outcome(effect)
         if effect.state != "in doubt":  # it is running elsewhere, or its device is gone
             is_due = effect.state == "running" and self._now_ms() >= deadline_ms
             is_done = is_due and request.probe is not None and request.probe()

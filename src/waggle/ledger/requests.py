@@ -18,7 +18,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import IO
+from typing import IO, Protocol
 
 import msgspec
 from msgspec import Struct
@@ -29,6 +29,7 @@ from waggle.ledger.command import read_tail
 from waggle.log.entry import Agent
 from waggle.log.statements import find_rejection_reason
 from waggle.space import Draft, LocalSpace
+from waggle.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
 from waggle.state.effects import (
     MESSAGE_CHARS_MAX,
     EffectApproval,
@@ -72,6 +73,11 @@ class OfferedEffect(Struct, frozen=True, kw_only=True):
     values: Mapping[str, str] = {}
     """For each value, the regular expression that it must match in full."""
 
+    @property
+    def can_resolve_doubt(self) -> bool:
+        """Whether its options let `waggle once` resolve a doubt without a person."""
+        return any(option.startswith(("--probe", "--idempotent")) for option in self.once)
+
 
 def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
     """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
@@ -90,6 +96,33 @@ def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
     except (OSError, ValueError, AttributeError, RecursionError, re.error) as error:
         raise WaggleError("invalid", f"{path}: {error}", "Correct the file.") from error
     return offers
+
+
+def load_task_offers(space: LocalSpace) -> dict[str, OfferedEffect]:
+    """Return the effects that this device runs for tasks. An invited worker runs none."""
+    offers = load_offered_effects(space.store_dir)
+    if offers and space.is_enrolled:
+        return {}
+    return offers
+
+
+def list_offered_names(space: LocalSpace) -> list[str]:
+    """Return the names in `load_task_offers`. An invalid file is left to `work` and `up`."""
+    try:
+        return list(load_task_offers(space))
+    except WaggleError:
+        return []
+
+
+def require_no_values(name: str, offer: OfferedEffect) -> None:
+    """Raise `invalid` if the effect `name` needs a value, which a task cannot give."""
+    for value, pattern in offer.values.items():
+        if not re.fullmatch(pattern, ""):
+            raise WaggleError(
+                "invalid",
+                f"it was not started: {name} needs the value {value}, which a task cannot give",
+                f"Remove that value from {OFFERS_FILE}; the command can read WAGGLE_COMMIT.",
+            )
 
 
 def build_command(offer: OfferedEffect, arguments: Sequence[str]) -> list[str]:
@@ -124,8 +157,12 @@ def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> Non
 
 
 def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
-    """Return the requests that have not expired."""
-    return iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
+    """Return the requests that have not expired, without the lapsed ones of tasks."""
+    db = space.refresh_view()
+    in_force = {report.body.request for report in list_current_reports(db, space.replica)}
+    for request in iter_unexpired_requests(db, space.runtime.now_ms()):
+        if request.id in in_force or not request.body.offer.startswith(TASK_PREFIX):
+            yield request
 
 
 def is_approved(space: LocalSpace, request_id: str) -> bool | None:
@@ -156,6 +193,40 @@ def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval 
 
 
 # --- coordinator ----------------------------------------------------------------------------------
+
+
+def spawn_once(
+    space: LocalSpace,
+    offer: OfferedEffect,
+    key: str,
+    argv: Sequence[str],
+    environ: Mapping[str, str],
+    stderr_file: IO[bytes],
+    pass_fds: Sequence[int] = (),
+) -> subprocess.Popen[bytes]:
+    """Start `waggle once` with the options of `offer`. Its command outlives this process."""
+    # Values from other devices come after `--`, so they cannot be options. -P keeps Python from
+    # importing modules from the working tree.
+    once_argv = [sys.executable, "-P", "-m", "waggle", "once", "--space", space.name, *offer.once]
+    return subprocess.Popen(
+        [*once_argv, "--", key, *argv],
+        cwd=space.repository.work_tree or space.repository.common_dir,
+        env=environ,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=stderr_file,
+        pass_fds=pass_fds,
+    )
+
+
+class TaskService(Protocol):
+    """Runs the effects that tasks are assigned to; see workqueue/effects."""
+
+    def poll(self) -> bool:
+        """Collect finished effects and start those that are due."""
+
+    def detach(self) -> None:
+        """Stop following the running effects."""
 
 
 class Coordinator:
@@ -192,6 +263,9 @@ class Coordinator:
             offer = offers.get(request.body.offer)
             if offer is None:
                 continue  # offered by another coordinator
+            if is_task_key(request.body.effect):
+                self._reject_request(request, "its key belongs to a task")
+                continue
             try:
                 argv = build_command(offer, request.body.values)
             except WaggleError as error:
@@ -239,27 +313,8 @@ class Coordinator:
         if effect is not None and effect.state == "done":
             self._finished.add(request.id)
             return
-        # Values from other devices come after `--`, so they cannot be options. -P keeps Python from
-        # importing modules from the working tree.
-        once_argv = [
-            sys.executable,
-            "-P",
-            "-m",
-            "waggle",
-            "once",
-            "--space",
-            space.name,
-            *offer.once,
-        ]
         stderr_file = tempfile.TemporaryFile()  # noqa: SIM115 - closed when the process exits
-        process = subprocess.Popen(
-            [*once_argv, "--", key, *argv],
-            cwd=space.repository.work_tree or space.repository.common_dir,
-            env=self._environ,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=stderr_file,
-        )
+        process = spawn_once(space, offer, key, argv, self._environ, stderr_file)
         self._running[request.id] = request, process, stderr_file
 
     def _finish_or_schedule_retry(
@@ -295,12 +350,14 @@ def start_coordinator(
     open_space: Callable[[], LocalSpace],
     environ: Mapping[str, str],
     report: Callable[[str], None],
+    open_task_service: Callable[[LocalSpace], TaskService],
 ) -> Callable[[], None]:
     """Start a thread that coordinates once `effects.toml` exists, and return its stop function."""
 
     def run_coordinator(stopped: threading.Event) -> None:
         with closing(open_space()) as space:
             coordinator = Coordinator(space, environ, report)
+            task_service = open_task_service(space)
             while not stopped.wait(POLL_INTERVAL_S):
                 try:
                     names = ", ".join(sorted(load_offered_effects(store_dir)))
@@ -308,11 +365,13 @@ def start_coordinator(
                         f"accepting requests for these effects: {names or 'none'}"
                     )
                     coordinator.poll()
+                    task_service.poll()
                 except WaggleError as error:
                     coordinator.report_once(f"{error.message}. {error.next_step}")
                 except (OSError, sqlite3.Error) as error:  # may be temporary, such as a full disk
                     coordinator.report_once(f"effects are delayed: {error}")
             coordinator.detach()
+            task_service.detach()
 
     offers_path = os.path.join(store_dir, OFFERS_FILE)
     return start_once_file_exists(offers_path, POLL_INTERVAL_S, run_coordinator)

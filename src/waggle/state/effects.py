@@ -14,9 +14,10 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, ShortText
+from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, ShortText
 from waggle.log.statements import SignedStatement
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
 from waggle.view.view import Tables, build_upsert_sql
@@ -28,6 +29,11 @@ WITHIN_S_MAX = 30 * 24 * 3600
 KEY_CHARS_MAX = 200
 Key = Annotated[str, Meta(min_length=1, max_length=KEY_CHARS_MAX)]
 State = Literal["running", "done", "open", "in doubt"]
+TaskEffectState = Literal[
+    "waiting", "needs approval", "refused", "on hold", "running", "failed", "in doubt", "done",
+    "withdrawn",
+]  # fmt: skip
+"""The state of a task that is an effect. A device withdraws from a task that is no longer one."""
 
 
 class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -83,6 +89,36 @@ class EffectEnd(EffectOutcome, Body, frozen=True, kw_only=True, omit_defaults=Tr
     run: Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
 
 
+class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A device that offers an effect says what a task of it waits for. This starts nothing."""
+
+    KIND: ClassVar[str] = "effect.report"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "request")
+    task: Id
+    offer: Name
+    state: TaskEffectState
+    reason: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
+    request: Id | None = None
+    """The request that is in force."""
+    commit: Oid | None = None
+    starts: bool = False
+    """Whether the device is about to run the effect on `commit`."""
+
+
+class RecordedReport(Struct, frozen=True):
+    """A report with its timestamp and writer."""
+
+    at: int
+    by: str
+    body: EffectReport
+
+    @property
+    def replica(self) -> str:
+        """The device that wrote it."""
+        return get_writer_replica(self.by)
+
+
 class RecordedRequest(Struct, frozen=True, kw_only=True):
     """A request with its creation and expiry times."""
 
@@ -103,8 +139,8 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 2
-    kinds: tuple[type[Body], ...] = (EffectRequest, EffectApproval, EffectEnd)
+    version = 3
+    kinds: tuple[type[Body], ...] = (EffectRequest, EffectApproval, EffectEnd, EffectReport)
     schema = """
 CREATE TABLE effect_request(id TEXT PRIMARY KEY, by TEXT NOT NULL, at_ms INTEGER NOT NULL,
   until_ms INTEGER NOT NULL, body TEXT NOT NULL) WITHOUT ROWID;
@@ -113,11 +149,14 @@ CREATE TABLE effect_approval(request TEXT, id TEXT, body TEXT NOT NULL, PRIMARY 
   WITHOUT ROWID;
 CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL,
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
+CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
+  WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "effect_request": "SELECT * FROM effect_request ORDER BY id",
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
+        "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -133,6 +172,11 @@ CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_approval VALUES(?,?,?)",
                     (body.request, entry.id, body_json),
+                )
+            elif isinstance(body, EffectReport):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_report VALUES(?,?,?)",
+                    (entry.at, entry.writer, body_json),
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
@@ -186,3 +230,9 @@ def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, E
     rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
     outcomes = ((replica, decode_json(body, EffectEnd)) for replica, body in rows)
     return next((outcome for outcome in outcomes if outcome[1].state == "done"), None)
+
+
+def list_reports(db: sqlite3.Connection) -> list[RecordedReport]:
+    """Return the reports of all devices on effect tasks, oldest first."""
+    rows = db.execute("SELECT at, by, body FROM effect_report ORDER BY at, by, body")
+    return [RecordedReport(at, by, decode_json(body, EffectReport)) for at, by, body in rows]

@@ -42,6 +42,8 @@ class FieldWrite(Struct, frozen=True, order=True):
     id: str
     value: str
     """As canonical JSON."""
+    mark: str = ""
+    """`sandbox` for an agent's edit, and `order` for an edit that may order an effect."""
 
     @property
     def decoded_value(self) -> object:
@@ -50,8 +52,8 @@ class FieldWrite(Struct, frozen=True, order=True):
 
 
 def _row_to_write(row: Row) -> FieldWrite:
-    entry_id, _, _, text, _, by, at, _ = row
-    return FieldWrite(at, by, entry_id, text or "")
+    entry_id, _, _, text, mark, by, at, _ = row
+    return FieldWrite(at, by, entry_id, text or "", mark or "")
 
 
 Fields = Mapping[Field, Register[FieldWrite]]
@@ -72,14 +74,21 @@ def fold_edits(tables: Tables, entries: Iterable[tuple[Entry, TaskEdit]]) -> set
         if entry.id in {body.task, *body.over}:
             continue  # only a forged `was` makes an entry name itself
         tasks.add(body.task)
+        mark = _get_mark(body)
         for field in FIELDS:
             text = encode_field_value(body, field)
             if text is not None:
                 key = (entry.id, body.task, field)
-                writes.append(RegisterWrite(*key, entry.at, entry.writer, text, body.over))
+                writes.append(RegisterWrite(*key, entry.at, entry.writer, text, body.over, mark))
     if writes:
         _FIELDS.fold_writes(tables, writes)
     return tasks
+
+
+def _get_mark(edit: TaskEdit) -> str | None:
+    if edit.sandboxed:
+        return "sandbox"
+    return "order" if edit.orders_effect else None
 
 
 def fold_removals(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskRemove]]) -> set[str]:

@@ -107,6 +107,10 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its author named `base`, so that the queue may not start from something else."""
     parent: Id | None = None
     """The task that its author was working on, if that was an agent that waggle had started."""
+    orders_effect: bool = False
+    """Whether `assignee` was set outside a sandbox. Only then can it name an effect."""
+    line_key: Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")] = ""
+    """Identifies the line that it was imported from, equally on every device."""
     wants_answer: bool = False
     """Whether its result is a text, and not a change."""
     attempts: Count = 1
@@ -141,6 +145,10 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     """With `keeps`, the hash of the task's text after this edit."""
     keeps: Annotated[tuple[TextHash, ...], Meta(max_length=SUPERSEDED_MAX)] = ()
     """The hashes of earlier texts whose runs and candidates count for that text."""
+    orders_effect: bool = False
+    """As in `TaskAdd`."""
+    sandboxed: bool = False
+    """Whether an agent that waggle had started made the edit, so that no effect relies on it."""
 
 
 class TaskBound(Body, frozen=True, kw_only=True, omit_defaults=True):

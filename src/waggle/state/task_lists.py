@@ -106,6 +106,14 @@ def list_tasks(
     return [row_to_task(db, row) for row in db.execute(query, (*values, limit))]
 
 
+def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> list[Task]:
+    """Return the tasks in any state that are assigned to one of `assignees`, by priority."""
+    assignee = "json_extract(coalesce(now, body), '$.worker')"
+    condition = f"visible = 1 AND {assignee} IN (SELECT value FROM json_each(?))"
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query, (encode_json_array(assignees),))]
+
+
 def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:
     """Return the tasks that `task` depends on, ordered by id."""
     rows = db.execute(

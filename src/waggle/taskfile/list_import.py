@@ -15,6 +15,7 @@ from waggle.state import claims, fields, tasks
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.history import ImportedTask, ImportHistory, TaskValues
+from waggle.taskfile.line_keys import compute_line_keys
 from waggle.taskfile.list_plan import ImportStep, ListPlan, describe_item
 from waggle.taskfile.matching import digest_item
 from waggle.taskfile.ordering import is_finished
@@ -33,6 +34,8 @@ class ListImporter:
         self.source = source
         self.task_ids = dict(plan.task_ids)
         self._additions = Counter(history.additions)
+        added = {item: count for (name, item), count in history.additions.items() if name == source}
+        self._line_keys = compute_line_keys(plan, added)
         self._bound = {
             record.task.id for record in history.sources.get(source, ()) if not record.is_retired
         }
@@ -73,6 +76,7 @@ class ListImporter:
         settings = {
             name: value for name, value in structs.asdict(values).items() if name != "state"
         }
+        settings["line_key"] = self._line_keys[step.index]
         self._additions[self.source, item] += 1
         draft = Draft(
             body=structs.replace(

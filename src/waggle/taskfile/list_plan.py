@@ -76,6 +76,8 @@ class ListPlan(Struct, frozen=True, kw_only=True):
     task_ids: dict[int, str]
     """The existing task of each item, by index."""
     absent_fields: frozenset[str]
+    origin: str
+    """The name of the file in every clone."""
     removals: list[ImportedTask] = field(default_factory=list)
     """The open tasks whose items were deleted."""
     retirements: list[ImportedTask] = field(default_factory=list)
@@ -132,6 +134,7 @@ def plan_import(
     ordering = order_tasks(items, excluded | containers)
     earlier = {r.item: r.task.id for r in records if task_list.is_export and r.task.visible}
     plan = ListPlan(
+        origin=origin,
         outcome=outcome,
         steps=list(_build_steps(task_list, ordering, matches, earlier, origin)),
         task_ids={index: record.task.id for index, record in matches.items()},

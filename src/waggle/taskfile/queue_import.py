@@ -25,6 +25,7 @@ from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine, select_lasting_number
+from waggle.taskfile.line_keys import build_line_key
 from waggle.taskfile.matching import digest_text
 from waggle.taskfile.queue_file import QueueFile
 from waggle.taskfile.writer import (
@@ -188,6 +189,7 @@ class QueueImporter:
             depends=self._resolve_dependencies(line),
             priority=DEFAULT_PRIORITY if line.priority is None else line.priority,
             labels=line.labels,
+            line_key=build_line_key(self.existing.key, key_suffix),
             assignee=line.agent and validate_name("agent name", line.agent),
         )
         draft = Draft(body=body, key=self._build_idempotency_key(f"add {key_suffix}"))

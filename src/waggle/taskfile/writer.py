@@ -8,6 +8,7 @@ from functools import cache
 from typing import Literal
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from waggle.errors import (
     AmbiguousError,
@@ -22,7 +23,7 @@ from waggle.log.entry import Agent, Body
 from waggle.log.line import validate_name
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim, TaskRelease
-from waggle.state.task_entries import SUPERSEDED_MAX, State, TaskAdd
+from waggle.state.task_entries import SUPERSEDED_MAX, State, TaskAdd, TaskEdit
 from waggle.store.journal import Written
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.utils.model import Model
@@ -79,23 +80,29 @@ class EntryWriter:
         agent: Agent,
         build_template: Callable[[tuple[str, ...]], TaskAdd],
         lease_s: int,
+        *,
+        orders_effects: bool = False,
     ) -> None:
         """Prepare to write. `build_template` gives a new task's settings, from its own tests."""
         self.space = space
         self.agent = agent
         self.build_template = cache(build_template)
         self.lease_s = lease_s
+        self._orders_effects = orders_effects
+        """Whether the assignees may name effects, which they may not if an agent chose them."""
         self.last_write: Written | None = None
 
     def append(self, body: Body, key: str, by: Agent | None = None) -> Written:
-        self.last_write = self.space.append(Draft(body=body, key=key), by or self.agent)
+        self.last_write = self.space.append(
+            self._mark_order(Draft(body=body, key=key)), by or self.agent
+        )
         return self.last_write
 
     def append_each(self, drafts: Sequence[Draft]) -> list[Written | WaggleError]:
         """Append `drafts` in batches; return the position of each, or why it was refused."""
         results: list[Written | WaggleError] = []
         for start in range(0, len(drafts), BATCH_SIZE):
-            batch = drafts[start : start + BATCH_SIZE]
+            batch = [self._mark_order(draft) for draft in drafts[start : start + BATCH_SIZE]]
             try:
                 written = self.space.append_all(batch, self.agent)
             except LINE_ERRORS as error:
@@ -107,6 +114,12 @@ class EntryWriter:
                 results += written
                 self.last_write = written[-1]
         return results
+
+    def _mark_order(self, draft: Draft) -> Draft:
+        body = draft.body
+        if self._orders_effects and isinstance(body, TaskAdd | TaskEdit) and body.assignee:
+            return replace(draft, body=replace(body, orders_effect=True))
+        return draft
 
     def claim_task(self, task: str, agent: str, over: Sequence[str], key: str) -> None:
         by = Agent(name=validate_name("agent name", agent))

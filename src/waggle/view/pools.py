@@ -207,6 +207,7 @@ _FORBIDDEN_KINDS = {
     "steer.stop": "stop agents",
     "file.save": "change shared files",
     "effect.request": "request effects",
+    "effect.report": "offer effects",
 }
 _ALLOWED_FIELDS = {
     # Whether a state or a dependency applies depends on the task; see state/fields.py.

@@ -1,6 +1,7 @@
 """The task queue: many tasks on many devices, merged into one tested integration branch.
 
 workers/        the worker: the process that runs agents and keeps the branch tested
+effects/        tasks that run an effect once their dependencies have landed
 landing/        moving the target branch to the candidates that may land
 scheduling/     what a worker does next: which task, which agent and which start commit
 integration/    the integration branch: what is on it, what it is based on, and its tests

@@ -43,7 +43,7 @@ from waggle.state.branch import (
     TreeClaim,
 )
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
+from waggle.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.state.facts import FactAssert, FactRetract
 from waggle.state.file_saves import FileOffer, FileSave
 from waggle.state.forge_entries import (
@@ -580,6 +580,12 @@ def _ended(world: EntryGenerator) -> EffectEnd:
     return EffectEnd(effect="deploy-1.4", run=run, state=state, ended_ms=world.random.randrange(9))
 
 
+def _effect_report(world: EntryGenerator) -> EffectReport:
+    ids = [entry for log in world.logs for entry in log.ids]
+    state: Any = world.random.choice(("waiting", "running", "done"))
+    return EffectReport(task=world.random.choice([*ids, UNKNOWN_ID]), offer="deploy", state=state)
+
+
 def _file_save(world: EntryGenerator) -> FileSave:
     choice = world.random.choice
     return FileSave(
@@ -657,6 +663,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectRequest: _request,
     EffectApproval: _approval,
     EffectEnd: _ended,
+    EffectReport: _effect_report,
     FileSave: _file_save,
     FileOffer: _file_offer,
 }

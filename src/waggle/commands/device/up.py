@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.commands.context import DEFAULT_SPACE, Context
 from waggle.commands.device.sync import TIMEOUT_S, RemotesArg, TimeoutOpt
 from waggle.commands.operation import operation, opt
+from waggle.space import LocalSpace
 from waggle.sync.node import create_daemon
 from waggle.sync.space_session import DaemonEvent
 from waggle.utils.process import get_termination_signals, schedule_on_signal
@@ -49,7 +50,7 @@ def up(
     """Run the sync daemon in the foreground.
 
     New entries are sent to and received from other devices immediately. Git remotes are synced in
-    the background.
+    the background. A device that offers effects runs them for requests and tasks.
     """
     return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 
@@ -78,7 +79,7 @@ async def _run_daemon(
         context.emit("effect", sanitize_line(message, 400))
 
     stop_functions = [
-        *_start_effect_request_handlers(context, spaces, report_effect),
+        *_start_effect_request_handlers(context, remotes, report_effect, offline=offline),
         _start_file_watcher(context, report_effect),
     ]
     with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
@@ -92,17 +93,28 @@ async def _run_daemon(
 
 
 def _start_effect_request_handlers(
-    context: Context, spaces: Sequence[str], report: Callable[[str], None]
+    context: Context, remotes: Sequence[str], report: Callable[[str], None], *, offline: bool
 ) -> list[Callable[[], None]]:
-    """Start running the effects that others request, if any are offered; return stop functions."""
+    """Start running the effects that this device offers, if any; return stop functions."""
     from waggle.ledger import requests  # imported lazily: a plain sync needs no ledger
+
+    def open_task_service(space: LocalSpace) -> requests.TaskService:
+        # These load the whole queue, which only a device that offers effects needs.
+        from waggle.commands.effects.service import build_effect_context
+        from waggle.workqueue.effects.service import EffectService
+
+        return EffectService(space, build_effect_context(context, remotes=remotes, offline=offline))
 
     store_dir = context.repository.store_dir
     return [
         requests.start_coordinator(
-            store_dir, partial(context.open_space, space_name), context.environ, report
+            store_dir,
+            partial(context.open_space, space_name),
+            context.environ,
+            report,
+            open_task_service,
         )
-        for space_name in spaces
+        for space_name in context.spaces_to_sync
     ]
 
 

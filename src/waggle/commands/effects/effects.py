@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.commands.context import Context
+from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.ledger import factory, requests
@@ -19,10 +20,13 @@ from waggle.ledger.effects import (
 )
 from waggle.log import statements
 from waggle.log.entry import format_writer
+from waggle.space import Draft
+from waggle.state.effect_tasks import TASK_PREFIX, build_completion, is_task_key
 from waggle.state.effects import (
     WITHIN_S_MAX,
     EffectApproval,
     EffectOutcome,
+    EffectReport,
     EffectRequest,
     State,
     find_first_done_outcome,
@@ -71,13 +75,18 @@ class Effects(Model, frozen=True, kw_only=True):
     requests: list[RequestRow]
     done: int
     """The number of completed effects. They are listed only on request."""
+    tasks: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
 
 
 _STATE_ORDER = ("in doubt", "running", "open", "done")
 
 
 def _format_effects(result: Effects) -> Iterator[str]:
+    yield from format_effect_tasks(result.tasks)
     for request in result.requests:
+        if request.offer.startswith(TASK_PREFIX):
+            continue  # shown with its task
         status = {None: "needs approval", True: "approved", False: "refused"}[request.allowed]
         command_line = " ".join(map(sanitize_line, (request.offer, *request.values)))
         yield (
@@ -100,7 +109,7 @@ def _format_effects(result: Effects) -> Iterator[str]:
     done_rows = [row for row in result.effects if row.state == "done"]
     if result.done > len(done_rows):
         yield f"{result.done} done; list them with `waggle effects --all`"
-    elif not (result.effects or result.requests):
+    elif not (result.effects or result.requests or result.tasks):
         yield f"no effects in the ledger at {result.at}"
 
 
@@ -126,12 +135,13 @@ def effects(
     """
     space = context.space
     ledger, open_requests = factory.open_ledger(space), [*requests.iter_open_requests(space)]
+    tasks = list_effect_tasks(space)
     try:
         stored = {
             key: decode_optional_effect(value) for key, value in ledger.fetch_values(PREFIX).items()
         }
     except WaggleError as error:
-        if error.code != "not_initialised" or not open_requests:
+        if error.code != "not_initialised" or not (open_requests or tasks):
             raise
         stored = {}  # Requests are log entries, so list them even before the ledger exists.
     rows = [
@@ -162,7 +172,7 @@ def effects(
     ]
     rows.sort(key=lambda row: (_STATE_ORDER.index(row.state), row.key))
     done_count = sum(item is not None and item.state == "done" for item in stored.values())
-    return Effects(at=ledger.address, effects=rows, requests=pending, done=done_count)
+    return Effects(at=ledger.address, effects=rows, requests=pending, done=done_count, tasks=tasks)
 
 
 class Resolved(Model, frozen=True, kw_only=True):
@@ -233,7 +243,24 @@ def resolve(
             f"{effect} was changed by someone else",
             "Check its state with `waggle effects`.",
         ) from conflict
+    _update_resolved_tasks(context, effect, is_done=done)
     return Resolved(key=effect, state=resolved.state)
+
+
+def _update_resolved_tasks(context: Context, key: str, *, is_done: bool) -> None:
+    """Record a resolution for the tasks with `key`, since their device may be off or gone."""
+    space = context.space
+    for row in list_effect_tasks(space):
+        if row.key != key or space.is_enrolled:
+            continue
+        if is_done:
+            report = EffectReport(task=row.task, offer=row.offer, state="done")
+            completion = build_completion(space.refresh_view(), row.task)
+            space.append_all([Draft(body=report), Draft(body=completion)], context.agent)
+        else:
+            reason = "it did not happen, and waits for `waggle work` or `waggle up` to try again"
+            report = EffectReport(task=row.task, offer=row.offer, state="waiting", reason=reason)
+            space.append(Draft(body=report), context.agent)
 
 
 class EffectRequested(Model, frozen=True, kw_only=True):
@@ -291,6 +318,12 @@ def ask(
         raise WaggleError("usage", f"{malformed[0]!r} has no value", "Write it as NAME=VALUE.")
     requests.validate_request(context.space.store_dir, effect, arguments)
     key = context.key or "-".join((effect, *arguments))
+    if effect.startswith(TASK_PREFIX) or is_task_key(key):
+        raise WaggleError(
+            "usage",
+            "this name or key is reserved for tasks; nothing was requested",
+            "Use another one, or add a task with `waggle task add TITLE --assignee EFFECT`.",
+        )
     body = EffectRequest(offer=effect, values=arguments, effect=key, within_s=within)
     written, _ = context.append(body)
     is_done = find_first_done_outcome(context.space.refresh_view(), key) is not None
@@ -356,7 +389,7 @@ def approve(
         raise WaggleError(
             "ambiguous" if matches else "not_found",
             f"{request!r} matches {len(matches) or 'no'} open requests",
-            "See `waggle effects`. An expired request has to be made again.",
+            "See `waggle effects`. A request that has expired or lapsed has to be made again.",
         )
     if not refuse:
         requests.validate_request(

@@ -95,6 +95,15 @@ def sync_while_running(context: Context) -> Iterator[None]:
                 thread.join(LAST_SEND_TIMEOUT_S)
 
 
+def try_sync(context: Context, space: LocalSpace, names: Sequence[str]) -> bool:
+    """Sync with the remotes `names` or the usual ones; return False if none could be read."""
+    remotes = space.resolve_remotes(names, context.cwd) if names else space.list_log_remotes()
+    if not remotes:
+        return True  # there is no remote, so this device works alone
+    report, _ = _exchange_logs(context, space, remotes, {}, TIMEOUT_S)
+    return any(remote.fetched or not remote.trouble for remote in report.remotes)
+
+
 def send_own_log(
     context: Context, remote_errors: dict[str, str], timeout_s: float = TIMEOUT_S
 ) -> bool:

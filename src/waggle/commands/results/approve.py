@@ -340,6 +340,8 @@ class Rejected(Model, frozen=True, kw_only=True):
     rejected: list[Decision] = msgspec.field(default_factory=list)
     onto: str = ""
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+    deployed: list[str] = msgspec.field(default_factory=list)
+    """A sentence for each effect that has run with a rejected change, or may have."""
 
 
 def _format_rejections(result: Rejected) -> Iterator[str]:
@@ -350,6 +352,7 @@ def _format_rejections(result: Rejected) -> Iterator[str]:
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
         onto = format_onto_option(result.onto)
         yield f"`waggle land{onto}` will revert {names} on the target branch"
+    yield from (sanitize_line(line, len(line)) for line in result.deployed)
     yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
 
 
@@ -384,6 +387,8 @@ def reject(
 
     Only the operator can reject. The next best candidate takes over, or the task is retried.
     """
+    from waggle.workqueue.effects.deployments import describe_deployments  # slow to load
+
     space = context.space
     key = context.load_operator_key()
     if not results:
@@ -422,6 +427,7 @@ def reject(
         instead=new_leaders,
         onto=snapshot.target.selector if snapshot else "",
         landed=sorted(rejected & landed),
+        deployed=[line for body in bodies for line in describe_deployments(space, body.candidate)],
         durable=Durable(frame=True),
         rejected=[_build_decision_model(context, body.candidate, snapshot) for body in bodies],
     )

@@ -13,6 +13,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
+from waggle.commands.effect_status import list_effect_tasks
 from waggle.commands.effects.effects import effects
 from waggle.commands.members.output import list_agents
 from waggle.commands.queue_notices import (
@@ -29,6 +30,7 @@ from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import Verdict
 from waggle.state import task_lists
+from waggle.state.effect_tasks import TASK_PREFIX
 from waggle.state.facts import FACTS, Fact
 from waggle.state.registers import Register
 from waggle.state.replicas import list_replicas
@@ -105,6 +107,7 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
         ),
         *_list_race_items(context, listed_tasks),
         *_list_effect_requests(context),
+        *_list_effect_task_items(context),
         *_list_fact_conflicts(context),
         *_list_task_conflicts(context),
         *_list_member_problems(context),
@@ -238,13 +241,24 @@ def _find_open_question(context: Context, title: str, outcome: Outcome) -> Need 
 
 def _list_effect_requests(context: Context) -> Iterator[Need]:
     for request in requests.iter_open_requests(context.space):
-        if requests.is_approved(context.space, request.id) is None:
+        is_for_task = request.body.offer.startswith(TASK_PREFIX)
+        if not is_for_task and requests.is_approved(context.space, request.id) is None:
             command_line = " ".join((request.body.offer, *request.body.values))
             reason = (
                 f"{format_writer(request.by, context.space.replica)} requests {command_line}, "
                 f"valid until {format_epoch_ms(request.until_ms)}"
             )
             yield Need(kind="effect", of=request.id, title=request.body.effect, why=reason)
+
+
+def _list_effect_task_items(context: Context) -> Iterator[Need]:
+    """Yield the effect tasks that need a person. Those in doubt are listed from the ledger."""
+    for row in list_effect_tasks(context.space):
+        why = f"effect {row.offer}: {row.why}"
+        if row.state == "needs approval" and row.request:
+            yield Need(kind="effect", of=row.request, title=row.title, why=why, task=row.task)
+        elif row.state in {"on hold", "failed"}:
+            yield Need(kind="on hold", of=row.task, title=row.title, why=why, task=row.task)
 
 
 def _list_fact_conflicts(context: Context) -> Iterator[Need]:

@@ -15,6 +15,7 @@ import msgspec
 
 from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
 from waggle.commands.context import DEFAULT_SPACE, Context
+from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
@@ -186,6 +187,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The number of tasks that have yet to land on each other branch."""
     older_devices: tuple[str, ...] = ()
     """The devices that recently ran the queue with a version that lacks some of its rules."""
+    effects: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -193,6 +196,9 @@ def _format_status(result: StatusShape) -> Iterator[str]:
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
     yield from format_notices(result.notices)
+    yield from format_effect_tasks(result.effects[:ROWS_MAX])
+    if len(result.effects) > ROWS_MAX:
+        yield f"… {len(result.effects) - ROWS_MAX} more effects: `waggle effects`"
     if result.older_devices:
         yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
     yield from _format_running(result.running)
@@ -287,6 +293,7 @@ def status(context: Context) -> StatusShape:
         ),
         race=_find_latest_race(context),
         work=work,
+        effects=list_effect_tasks(space),
         notices=load_cached_notices(space),
         assignments=list_assignments(space),
         other_targets=count_tasks_of_other_targets(space, work.onto if work else ""),
@@ -454,6 +461,7 @@ def _format_task_counts(result: StatusShape) -> Iterator[str]:
     tasks = result.tasks
     racing, raced = result.race_counts.get("claimed", 0), result.race_counts.get("done", 0)
     open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
+    started = max(0, started - sum(effect.state != "running" for effect in result.effects))
     if open_count or done or result.race is None:
         counts = f"{open_count} open ({tasks.ready} ready, {started} started), {done} done"
         yield f"tasks: {counts}: `waggle task list`"

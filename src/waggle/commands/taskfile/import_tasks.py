@@ -185,7 +185,16 @@ def import_queue_file(
     def open_writer() -> EntryWriter:
         ensure_store(context)
         context.space.refuse_if_invited("import tasks")
-        writers.append(EntryWriter(context.space, context.agent, build_template, LEASE_S))
+        is_by_agent = context.in_race or options.is_new_list  # as the list of `waggle plan` is
+        writers.append(
+            EntryWriter(
+                context.space,
+                context.agent,
+                build_template,
+                LEASE_S,
+                orders_effects=not is_by_agent,
+            )
+        )
         return writers[-1]
 
     destination = ImportDestination(

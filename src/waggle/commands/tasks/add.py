@@ -199,6 +199,7 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
         priority=request.priority,
         labels=request.label,
         review=request.review,
+        orders_effect=bool(request.assignee) and not context.in_race,
         assignee=validate_agent_name(request.assignee),
         wants_answer=request.answer,
         attempts=request.attempts,

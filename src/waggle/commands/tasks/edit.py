@@ -166,6 +166,9 @@ def _append_task_edit(
 ) -> TaskWritten:
     """Append an edit and any accompanying entries, and return the task's new state."""
     context.space.refuse_if_invited("edit, finish or remove tasks by hand")
+    if isinstance(body, TaskEdit):
+        is_order = bool(body.assignee) and not context.in_race
+        body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space)
     changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))

@@ -17,6 +17,7 @@ from waggle.ranking import candidates
 from waggle.state import claims, task_lists, tasks
 from waggle.state.claims import Claim, TaskRelease
 from waggle.state.duplicate_titles import Similar
+from waggle.state.effect_tasks import is_effect_writer
 from waggle.state.fields import (
     Fields,
     FieldWrite,
@@ -395,7 +396,9 @@ def format_task_row(task: TaskRow) -> Iterator[str]:
         annotations.append(f"onto {sanitize_line(task.onto, 40)}")
     if task.review:
         annotations.append("needs approval")
-    if task.holder:
+    if task.holder and is_effect_writer(task.holder):
+        annotations.append("an effect: see `waggle effects`")
+    elif task.holder:
         annotations.append(f"claimed by {format_writer(task.holder)} until {task.until}")
     if task.mine == "lost":
         annotations.append("you lost your claim")

@@ -28,6 +28,7 @@ from waggle.commands.sandbox_options import (
 )
 from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
+from waggle.ledger.requests import load_task_offers
 from waggle.sandbox.base import require_on_path
 from waggle.testrunner.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
@@ -132,7 +133,7 @@ def resolve_policy(
     """Combine the target's policy with the command-line options.
 
     If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
-    are no agents, and `environment` if one cannot start.
+    are neither agents nor effects, and `environment` if one cannot start.
     """
     if request.reviewer and request.no_reviewer:
         raise WaggleError(
@@ -150,7 +151,8 @@ def resolve_policy(
         daily_budget=request.budget,
         network=request.network,
     )
-    if not effective_policy.agents:
+    offers_effects = bool(load_task_offers(context.space))
+    if not (effective_policy.agents or offers_effects):
         raise WaggleError(
             "usage",
             "no agent was specified",
@@ -166,7 +168,8 @@ def resolve_policy(
             for agent, name in programs.items()
             if shutil.which(name, path=context.environ.get("PATH"))
         }
-        programs = installed or programs
+        if installed or offers_effects:
+            programs = installed
     if request.reviewer:
         policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
         require_on_path(command_lines.resolve_agent_spec(request.reviewer).argv[0], context.environ)

@@ -15,6 +15,8 @@ from waggle.agents.events import Event
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.commands import allow_list, forge_config
 from waggle.commands.context import Context
+from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
+from waggle.commands.effects.service import build_effect_context
 from waggle.commands.forge.poller import ForgePoller
 from waggle.commands.forge.rounds import ForgeProblem, format_problem
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
@@ -72,6 +74,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """Why no agent was started although tasks are ready, and what to do about it."""
     pushed: bool = True
     """False if agents ran and their candidates have not reached every remote."""
+    effects: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
 
 
 Worked = QueueRunResult  # the released name
@@ -80,6 +84,7 @@ Worked = QueueRunResult  # the released name
 def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield f"started {format_count(result.started, 'agent run')}"
     yield from format_branch_status(result.branch)
+    yield from format_effect_tasks(result.effects)
     yield from format_linked_tasks(result.forge)
     yield from (f"not synced: {format_problem(problem)}" for problem in result.forge_problems)
     if result.forge_problems:
@@ -105,6 +110,8 @@ def _get_exit_status(result: QueueRunResult) -> int:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
         return EXIT_FAILED
+    if any(effect.state in {"failed", "in doubt"} for effect in result.effects):
+        return EXIT_FAILED
     return EXIT_PARTIAL if result.forge_problems else 0
 
 
@@ -123,7 +130,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
     updates your branch to it. An agent with no task left joins another agent's task, and the first
     passing candidate is accepted; --no-join turns that off. If the repository has a remote, the
     worker builds on the remote's branch and syncs waggle's log with it. With [forge] in
-    .waggle.toml, labelled issues become tasks and their candidates become pull requests.
+    .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task
+    that is assigned to an effect in this clone's effects.toml runs it, which needs no agent.
     """
     with monitor_worker(context, request) as monitor:
         until_ms = _parse_until(request.until, context.runtime.now_ms())
@@ -192,6 +200,9 @@ def _process_queue(
         forge_problems=poller.problems,
         not_started=summary.not_started,
         pushed=summary.is_pushed,
+        effects=tuple(
+            row for row in list_effect_tasks(context.space) if row.task in summary.snapshot.tasks
+        ),
     )
 
 
@@ -278,6 +289,7 @@ async def _run_worker(
     departure: Departure,
 ) -> tuple[WorkerSummary, BranchShape]:
     remote_errors = departure.remote_errors
+    config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,
@@ -290,10 +302,12 @@ async def _run_worker(
         random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
         notify=context.emit,
         companion=companion,
+        effects=build_effect_context(
+            context, onto=config.options.onto, labels=config.options.labels
+        ),
         observe=monitor.observe,
         **_build_reservation_callbacks(context, worker_factory.by.name),
     )
-    config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     worker_factory.claim_primary_target(context.environ)
     announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
     worker = Worker(worker_context, config, onto)

@@ -22,6 +22,7 @@ from waggle.space import LocalSpace
 from waggle.state import branch, claims, forge, pauses, runs, steering, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.branch import TreeTestResult
+from waggle.state.effect_tasks import is_effect_writer
 from waggle.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.state.runs import PlannedRun
 from waggle.state.tasks import Task, read_latest_edits
@@ -31,6 +32,7 @@ from waggle.utils.text import format_count
 from waggle.view.pools import filter_enrolled, is_enrolled
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
+from waggle.workqueue.integration.effect_holds import hold_effect_tasks
 from waggle.workqueue.integration.forge_state import (
     ForgeRecords,
     apply_issue_links,
@@ -130,7 +132,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         find_duplicate_tasks(space),
     )
     return QueueState(
-        tasks=apply_issue_links(tasks, records),
+        tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
         candidates=queued_candidates,
         attempts=attempts,
         holders={
@@ -141,6 +143,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
                 len(task_claims) > 1,
             )
             for task, task_claims in claims.group_active_claims_by_task(db, now_ms).items()
+            if not is_effect_writer(task_claims[0].by)
         },
         passing=frozenset(passed_on),
         failing=frozenset(item.tree for item in checks if item.exit),

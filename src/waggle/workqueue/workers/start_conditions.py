@@ -78,6 +78,8 @@ class StartConditions(Struct, frozen=True):
 
     def may_take_task(self, task: QueuedTask) -> bool:
         """Return whether a task is trusted, has the requested labels and is within the limits."""
+        if not self.options.agents:  # it only runs effects
+            return False
         if self.has_taken_enough() and task.id not in self.taken:
             return False
         if (
@@ -159,7 +161,7 @@ class StartConditions(Struct, frozen=True):
 
     def explain_usage_limit(self, queue_state: QueueState) -> str:
         """Return until when all clients are at a usage limit, or "" if one is available."""
-        if self.list_available_agents(queue_state):
+        if not self.options.agents or self.list_available_agents(queue_state):
             return ""
         backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
         ends_ms = min(backoffs[get_vendor(agent)] for agent in self.options.agents)

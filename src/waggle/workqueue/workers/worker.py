@@ -41,6 +41,7 @@ from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.companion import CompanionRunner
+from waggle.workqueue.workers.effect_rounds import EffectRounds
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import LEASE_S, remove_task_dirs
@@ -91,6 +92,7 @@ class Worker:
         """The last reported reason that no agents start."""
         self._claims = ClaimOrder(attempts.space, self._writer_id, context.now_ms)
         self._companion = CompanionRunner(context, self.wakeup)
+        self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._snapshot_space = context.open_space()
         self._snapshot_lock = threading.Lock()
 
@@ -111,6 +113,7 @@ class Worker:
                     )
                 self._stop_obsolete_attempts(snapshot)
                 self._companion.start_round_if_due(snapshot, self.options)
+                self._effects.follow_queue(snapshot)
                 await self._start_agents(snapshot)
                 self._report_delayed_retries(snapshot)
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
@@ -246,6 +249,7 @@ class Worker:
         """Cancel all attempts and branch tests. The agents' progress is saved."""
         await self.running.cancel_all()
         await self.branch_tester.stop()
+        await self._effects.stop()
 
     # --- refreshing ------------------------------------------------------------------------------
 
@@ -307,6 +311,7 @@ class Worker:
         if end_ms is not None and (self.context.now_ms() >= end_ms or not has_finished):
             return self.context.now_ms() >= end_ms
         is_idle = self.branch_tester.is_idle and self._companion.is_up_to_date(snapshot)
+        is_idle = is_idle and self._effects.is_idle(snapshot)
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:

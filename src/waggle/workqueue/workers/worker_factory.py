@@ -159,7 +159,7 @@ class WorkerFactory:
             ),
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
-            jobs=arguments.jobs or len(effective_policy.agents),
+            jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget_microusd=_to_microusd(effective_policy.budget.night),
             task_microusd=_to_microusd(effective_policy.budget.task),
             since_ms=_get_last_noon_ms(self._now_ms()),

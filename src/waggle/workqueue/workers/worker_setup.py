@@ -14,6 +14,7 @@ from waggle.git.locate import Repository
 from waggle.space import LocalSpace
 from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.utils.sqlite import hold_lock
+from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -102,6 +103,7 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     unreserve: Callable[[str], None] = lambda _task: None
     """Releases that reservation."""
     companion: Companion | None = None
+    effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
     """Receives each snapshot with the number of running attempts. An error stops the worker."""
 

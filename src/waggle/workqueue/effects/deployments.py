@@ -1,0 +1,50 @@
+"""Finds the effects that have run on a commit with a given change."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.errors import WaggleError
+from waggle.merge.tree_merge import MergeCache
+from waggle.ranking.candidates import get_origin
+from waggle.space import LocalSpace
+from waggle.state.effect_tasks import list_ordering_devices
+from waggle.state.effects import EffectReport, list_reports
+from waggle.utils.text import shorten_id
+from waggle.workqueue.effects.presence import Change, ChangeFinder
+
+
+def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
+    """Yield a sentence for each effect that ran, or may have, with the change of `candidate`."""
+    origin = get_origin(space.refresh_view(), candidate)
+    if origin.base is None or origin.commit is None:
+        return
+    change = Change(candidate, origin.base, origin.commit)
+    merge_cache = MergeCache(space.repository)
+    described: set[str] = set()
+    for start, is_done in reversed(_list_started_effects(space)):
+        if start.commit is None or start.offer in described:
+            continue
+        is_certain = is_done
+        try:
+            finder = ChangeFinder(space.repository, merge_cache, start.commit)
+            if finder.find_change(change) != "present":
+                continue
+        except WaggleError:  # this clone has not fetched that commit
+            is_certain = False
+        described.add(start.offer)
+        verb = "was" if is_certain else "may have been"
+        yield (
+            f"{shorten_id(candidate)} {verb} deployed by the effect {start.offer} (task "
+            f"{shorten_id(start.task)}, commit {start.commit[:12]}); this does not undo that"
+        )
+
+
+def _list_started_effects(space: LocalSpace) -> list[tuple[EffectReport, bool]]:
+    """Return the last start of each task's effect, and whether it is known to have succeeded."""
+    db = space.refresh_view()
+    devices = list_ordering_devices(db, space.replica)
+    reports = [report.body for report in list_reports(db) if report.replica in devices]
+    starts = {report.task: report for report in reports if report.starts}
+    done = {report.task for report in reports if report.state == "done"}
+    return [(start, task in done) for task, start in starts.items()]

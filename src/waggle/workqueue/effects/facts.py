@@ -1,0 +1,269 @@
+"""Reads the facts about an effect's task from the log, a snapshot and the ledger's records."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+
+from waggle.ledger import requests
+from waggle.ledger.effects import Effect
+from waggle.ledger.once import compute_command_digest
+from waggle.ledger.requests import OfferedEffect
+from waggle.merge.tree_merge import MergeCache
+from waggle.ranking.candidates import get_origin
+from waggle.space import LocalSpace
+from waggle.state import effect_tasks, fields
+from waggle.state.branch import read_landing_records
+from waggle.state.effects import RecordedRequest, iter_unexpired_requests
+from waggle.state.task_entries import Field
+from waggle.state.tasks import Task, find_task, read_task_fields
+from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.effects.presence import Change, ChangeFinder
+from waggle.workqueue.effects.rule import (
+    FOREIGN_WRITER,
+    Dependency,
+    DependencyState,
+    EffectFacts,
+    Request,
+)
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.worktree.commits import open_common_git
+
+_CONFIRMING_OPTIONS: dict[Field, str] = {
+    "depends": "`--depends TASK` or `--no-depends`",
+    "review": "`--review` or `--no-review`",
+    "state": "`--state open`",
+}
+"""The fields besides the assignee that decide whether an effect runs, and how to write them."""
+
+
+def explain_invalid_order(space: LocalSpace, task: Task) -> str:
+    """Return why `task` may not cause an effect and how to allow it, or "" if it may."""
+    db = space.refresh_view()
+    devices = effect_tasks.list_ordering_devices(db, space.replica)
+    registers = read_task_fields(db, task.id)
+    edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
+    order = f"`{edit} --assignee {shlex.quote(task.body.assignee)}` orders it"
+    if _is_foreign(registers["assignee"].latest_head, task, devices):
+        return f"it was assigned by {FOREIGN_WRITER}. {order}"
+    if not effect_tasks.is_ordered(db, task):
+        return f"it was assigned by an agent or with an older version of waggle. {order}"
+    if registers["assignee"].has_conflict:
+        return f"it has conflicting assignees. {order}"
+    restoring = fields.find_edits_surviving_removal(db, task.id, registers)
+    if restoring and all(_is_foreign(write, task, devices) for write in restoring):
+        return f"it was removed, and then restored by {FOREIGN_WRITER}. {order}"
+    return _explain_unsettled_field(task, registers, devices)
+
+
+def _explain_unsettled_field(task: Task, registers: fields.Fields, devices: Collection[str]) -> str:
+    edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
+    for name, options in _CONFIRMING_OPTIONS.items():
+        advice = f"`{edit}` with {options} settles that"
+        if _is_foreign(registers[name].latest_head, task, devices):
+            return f"its field `{name}` was set by {FOREIGN_WRITER}. {advice}"
+        if registers[name].has_conflict:
+            return f"its field `{name}` has conflicting values. {advice}"
+    return ""
+
+
+def _is_foreign(write: fields.FieldWrite, task: Task, devices: Collection[str]) -> bool:
+    """Return whether `write` is an agent's edit of `task`, or comes from none of `devices`."""
+    if get_writer_replica(write.by) not in devices or write.mark == "sandbox":
+        return True
+    # Older versions do not mark an agent's edits, but let it edit only the tasks that it added.
+    return task.body.parent is not None and write.by == task.by and write.id != task.id
+
+
+def build_request_values(facts: EffectFacts) -> tuple[str, str]:
+    """Return the values of a new request for the effect that `facts` describe."""
+    return f"commit={facts.tip}", f"terms={facts.terms}"
+
+
+class FactReader:
+    """Reads the facts about the effect tasks of one target."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        merge_cache: MergeCache,
+        snapshot: Snapshot,
+        pending: Collection[str],
+    ) -> None:
+        """Store the dependencies. `pending` are the tasks whose effects have yet to run."""
+        self._space = space
+        self._db = space.refresh_view()
+        self._snapshot = snapshot
+        self._pending = pending
+        self._devices = effect_tasks.list_ordering_devices(self._db, space.replica)
+        self._trusted = get_trusted_replicas(self._db, space.replica)
+        self._finder = ChangeFinder(space.repository, merge_cache, snapshot.target.commit)
+
+    def read_facts(
+        self, task: Task, offer: OfferedEffect, records: Mapping[str, Effect], failure: str
+    ) -> EffectFacts:
+        """Return the facts about `task`, given the ledger's `records` of its effect by key."""
+        snapshot = self._snapshot
+        key = effect_tasks.build_effect_key(task)
+        needed = effect_tasks.list_all_dependencies(self._db, [task])
+        results = {snapshot.branch.candidate_by_task.get(other, "") for other in needed}
+        dependencies = tuple(self._read_dependency(other, results) for other in needed)
+        terms = self._compute_terms(key, dependencies, records)
+        history = self._list_requests(key)
+        was_refused = any(requests.is_approved(self._space, item.id) is False for item in history)
+        running = (other for other, record in records.items() if record.state == "running")
+        return EffectFacts(
+            task=task.id,
+            key=key,
+            onto=snapshot.target.name,
+            tip=snapshot.target.commit,
+            order_problem=explain_invalid_order(self._space, task),
+            record=records.get(key),
+            can_resolve_doubt=offer.can_resolve_doubt,
+            dependencies=dependencies,
+            is_target_stale=snapshot.target.is_stale,
+            has_pending_revert=self._has_pending_revert(),
+            is_paused=snapshot.queue.paused is not None,
+            is_stopped=snapshot.queue.tasks[task.id].is_stopped,
+            failure=failure,
+            running_key=next(running, ""),
+            terms=terms,
+            request=self._find_current_request(history, terms, offer),
+            needs_approval=offer.approve or task.body.review or was_refused,
+        )
+
+    def _has_pending_revert(self) -> bool:
+        branch = self._snapshot.branch
+        has_revert_commit = any(commit.candidate is None for commit in branch.commits)
+        return has_revert_commit or bool(branch.blocked_reason)
+
+    # --- dependencies ----------------------------------------------------------------------------
+
+    def _read_dependency(self, task_id: str, results: Collection[str]) -> Dependency:
+        """Return the state of one dependency. `results` are the candidates of all of them."""
+        queue = self._snapshot.queue
+        if task_id not in self._snapshot.branch.candidate_by_task or task_id in self._pending:
+            return Dependency(task_id, self._classify_unfinished(task_id))
+        task = find_task(self._db, task_id)
+        registers = read_task_fields(self._db, task_id)
+        depends = registers["depends"].latest_head
+        # An invited worker may add a task for an issue, but not take its dependencies away.
+        if _is_foreign(depends, task, self._trusted if depends.id == task_id else self._devices):
+            return Dependency(task_id, "foreign_depends")
+        if answer := queue.tasks[task_id].answer:
+            return Dependency(task_id, "met", answer=answer)
+        if accepted := self._snapshot.branch.candidate_by_task[task_id]:
+            return self._locate_changes(task_id, [accepted], results)
+        return self._read_completion(task, registers, results)
+
+    def _read_completion(
+        self, task: Task, registers: fields.Fields, results: Collection[str]
+    ) -> Dependency:
+        """Return the state of a dependency that is done without a candidate in this queue."""
+        queue, task_id = self._snapshot.queue, task.id
+        state = registers["state"].latest_head
+        is_queued_elsewhere = queue.tasks[task_id].is_for_other_target and any(
+            item.task == task_id and item.is_acceptable for item in queue.candidates.values()
+        )
+        if is_queued_elsewhere:
+            return self._locate_changes(task_id, self._list_viable_changes(task_id), results)
+        if _is_foreign(state, task, self._devices):
+            return Dependency(task_id, "foreign_state")
+        if named := fields.get_task_state_candidate(registers):
+            return self._locate_changes(task_id, [named], results)
+        return self._locate_changes(task_id, self._list_viable_changes(task_id), results)
+
+    def _classify_unfinished(self, task_id: str) -> DependencyState:
+        queue = self._snapshot.queue
+        task = queue.tasks.get(task_id)
+        if task is None:
+            return "unfinished"
+        if task.dropped:
+            return "gone"
+        is_absent = any(queue.candidates[item].task == task_id for item in queue.absent)
+        if is_absent and task.needs_person:
+            return "removed"
+        if is_absent or task.is_for_other_target:
+            return "unlanded"
+        return "unfinished"
+
+    def _list_viable_changes(self, task_id: str) -> list[str]:
+        """Return the candidates that may be meant by a task that is done without naming one."""
+        viable = []
+        for candidate in self._snapshot.queue.candidates.values():
+            has_failed = candidate.verdict is not None and candidate.verdict.kind == "failed"
+            is_ruled_out = candidate.rejected or (has_failed and not candidate.approved)
+            if candidate.task == task_id and not is_ruled_out:
+                viable.append(candidate.id)
+        return viable
+
+    def _locate_changes(
+        self, task_id: str, candidates: Sequence[str], results: Collection[str]
+    ) -> Dependency:
+        """Return a dependency that is met if the target has one of `candidates`, or needs none."""
+        if not candidates:
+            return Dependency(task_id, "met")
+        state: DependencyState = "unlanded"
+        for candidate in candidates:
+            origin = get_origin(self._db, candidate)
+            if origin.commit is None:
+                return Dependency(task_id, "met", answer=candidate)
+            change = Change(candidate, origin.base or f"{origin.commit}^", origin.commit)
+            presence = self._finder.find_change(change, results)
+            if presence == "missing" and candidate in self._snapshot.branch.landed:
+                # It landed in a form that only a record identifies, such as an edited squash.
+                is_gone = self._finder.lacks_all(self._finder.tip, change)
+                presence = "reverted" if is_gone else "present"
+            if presence == "present":
+                return Dependency(task_id, "met", change=candidate)
+            if presence == "reverted":
+                state = "reverted"
+        return Dependency(task_id, state)
+
+    # --- requests --------------------------------------------------------------------------------
+
+    def _compute_terms(
+        self, key: str, dependencies: Sequence[Dependency], records: Mapping[str, Effect]
+    ) -> str:
+        """Return a digest of what must stay the same for a request's commit to remain right."""
+        parts = [f"{item.task} {item.change} {item.answer}" for item in dependencies]
+        # An older commit would undo a later run, or bring back a change that was rejected since.
+        parts += [other for other in records if other != key and records[other].state != "open"]
+        landed = read_landing_records(self._db, self._trusted)
+        candidates = self._snapshot.queue.candidates.values()
+        parts += [item.id for item in candidates if item.rejected and item.id in landed]
+        return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
+
+    def _list_requests(self, key: str) -> list[RecordedRequest]:
+        """Return the requests that offering devices have made for `key`, even expired ones."""
+        return [
+            request
+            for request in iter_unexpired_requests(self._db, 0)
+            if request.body.effect == key
+            and effect_tasks.is_effect_writer(request.by)
+            and get_writer_replica(request.by) in self._devices
+        ]
+
+    def _find_current_request(
+        self, history: Sequence[RecordedRequest], terms: str, offer: OfferedEffect
+    ) -> Request | None:
+        """Return the request in force: the one that was decided last, or else the oldest."""
+        space = self._space
+        git = open_common_git(space.repository)
+        decided_ms = {item.id: requests.get_last_decision_ms(space, item.id) for item in history}
+        for request in sorted(history, key=lambda item: -decided_ms[item.id]):
+            values = request.body.values
+            if values[1:] != (f"terms={terms}",) or request.until_ms <= space.runtime.now_ms():
+                continue
+            commit = git.find_commit(values[0].removeprefix("commit="))
+            if commit and git.is_ancestor(commit, self._snapshot.target.commit):
+                since_ms = max(request.requested_ms, decided_ms[request.id])
+                return Request(
+                    id=request.id,
+                    commit=commit,
+                    is_approved=requests.is_approved(space, request.id),
+                    due_ms=since_ms + offer.after * 1000 if offer.after else 0,
+                )
+        return None

@@ -1,0 +1,187 @@
+"""Decides whether a task's effect may start now, and if not, why. Pure."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.ledger.effects import Effect, format_resolve_commands
+from waggle.state.effects import TaskEffectState
+from waggle.utils.text import shorten_id
+
+DependencyState = Literal[
+    "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
+    "foreign_depends",
+]  # fmt: skip
+_DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
+    "gone": ("on hold", "task {other}, which it needs, was dropped or removed. {rewire}"),
+    "removed": ("on hold", "the change of task {other} landed, but {onto} lacks it. {rewire}"),
+    "reverted": (
+        "on hold",
+        "the change of task {other} was reverted on {onto}; it runs if that is restored. {rewire}",
+    ),
+    "foreign_state": (
+        "on hold",
+        (
+            "task {other} was completed by {foreign}. `waggle task done {other} --supersedes all` "
+            "confirms that"
+        ),
+    ),
+    "foreign_depends": (
+        "on hold",
+        (
+            "the dependencies of task {other} were set by {foreign}. `waggle task edit {other} "
+            "--supersedes all` with `--depends TASK` or `--no-depends` confirms them"
+        ),
+    ),
+    "unfinished": ("waiting", "it waits for task {other}"),
+    "unlanded": ("waiting", "it waits for the change of task {other} to land on {onto}"),
+}
+"""What each state of a dependency means for the effect. The first that applies is reported."""
+FOREIGN_WRITER = "an agent, or by an invited or untrusted device"
+
+
+class Dependency(Struct, frozen=True):
+    """A direct or indirect dependency of an effect's task."""
+
+    task: str
+    state: DependencyState
+    change: str = ""
+    answer: str = ""
+    """The candidates that completed it, if any."""
+
+
+class Request(Struct, frozen=True, kw_only=True):
+    """A request to run the effect on one commit."""
+
+    id: str
+    commit: str
+    is_approved: bool | None = None
+    due_ms: int = 0
+    """When other devices have had their time to go first."""
+
+
+class EffectFacts(Struct, frozen=True, kw_only=True):
+    """Everything that decides whether the effect of one task starts."""
+
+    task: str
+    key: str
+    onto: str
+    tip: str
+    """The commit of the target `onto`."""
+    order_problem: str = ""
+    """Why the task is not a valid order, and how to make it one."""
+    record: Effect | None = None
+    """What the ledger says about `key`."""
+    can_resolve_doubt: bool = False
+    """Whether `once` has a probe, or may repeat the command."""
+    dependencies: tuple[Dependency, ...] = ()
+    is_target_stale: bool = False
+    has_pending_revert: bool = False
+    is_paused: bool = False
+    is_stopped: bool = False
+    failure: str = ""
+    """Why the ledger cannot be read, or why a try failed too recently for another."""
+    running_key: str = ""
+    """The key of a task of the same effect that is running."""
+    terms: str = ""
+    """A digest of the circumstances. A request lapses when they change."""
+    request: Request | None = None
+    needs_approval: bool = True
+
+    @property
+    def commit(self) -> str:
+        """The commit to run on. An approval covers only the one in its request."""
+        if self.needs_approval and self.request is not None:
+            return self.request.commit
+        return self.tip
+
+
+class Decision(Struct, frozen=True):
+    """The state of an effect's task, and what this device does next."""
+
+    state: TaskEffectState
+    reason: str = ""
+    action: Literal["", "request", "delay", "start"] = ""
+
+
+def decide_effect(facts: EffectFacts, now_ms: int) -> Decision:
+    """Return whether the effect that `facts` describe starts at `now_ms`, or what it waits for."""
+    record = facts.record
+    if facts.order_problem:
+        return Decision("on hold", facts.order_problem)
+    if record is not None and record.state == "done":
+        return Decision(
+            "done", f"it has run as {facts.key}; to run it again, use `waggle task add`"
+        )
+    if record is not None and record.state == "running":
+        return Decision("running", f"it was started on device {shorten_id(record.runner)}")
+    decision = _check_dependencies(facts) or _check_queue(facts) or _check_request(facts, now_ms)
+    if record is None or record.state == "open":
+        return decision
+    if facts.can_resolve_doubt and decision.action == "start":
+        return decision
+    return Decision(
+        "in doubt",
+        f"it may have happened ({_describe_end(record)}). Check whether it did, then run "
+        f"{format_resolve_commands(facts.key)}",
+    )
+
+
+def _describe_end(record: Effect) -> str:
+    """Return how the last attempt in `record` ended."""
+    parts = [line[-200:] for line in record.said.strip().splitlines()[-1:]]
+    if record.exit is not None:
+        parts.insert(0, f"exit status {record.exit}")
+    return ": ".join(parts) or "no outcome was recorded"
+
+
+def _check_dependencies(facts: EffectFacts) -> Decision | None:
+    if facts.is_target_stale:
+        return Decision("failed", f"it was not started, because {facts.onto} could not be fetched")
+    rewire = f"`waggle task edit {shorten_id(facts.task)} --depends TASK` changes what it needs"
+    for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
+        for dependency in facts.dependencies:
+            if dependency.state == dependency_state:
+                other = shorten_id(dependency.task)
+                reason = template.format(
+                    other=other, onto=facts.onto, rewire=rewire, foreign=FOREIGN_WRITER
+                )
+                return Decision(state, reason)
+    return None
+
+
+def _check_queue(facts: EffectFacts) -> Decision | None:
+    if facts.has_pending_revert:
+        return Decision("waiting", f"it waits until a rejected change is reverted on {facts.onto}")
+    if facts.is_paused:
+        return Decision("waiting", "work is paused; `waggle resume` ends the pause")
+    if facts.is_stopped:
+        command = f"waggle remark {shorten_id(facts.task)} TEXT"
+        return Decision("on hold", f"it was stopped; `{command}` continues it")
+    if facts.failure:
+        return Decision("failed", facts.failure)
+    if facts.running_key:
+        return Decision("waiting", f"it waits for {facts.running_key} to end")
+    return None
+
+
+def _check_request(facts: EffectFacts, now_ms: int) -> Decision:
+    request = facts.request
+    if request is None:
+        return Decision("waiting", action="request")
+    if facts.needs_approval and not request.is_approved:
+        return explain_missing_approval(request)
+    if now_ms < request.due_ms:
+        return Decision("waiting", "it lets other devices go first, as `after` asks", "delay")
+    return Decision("running", f"it is starting on commit {facts.commit[:12]}", "start")
+
+
+def explain_missing_approval(request: Request) -> Decision:
+    """Return the state of a task whose `request` is undecided or refused."""
+    command = f"waggle effects approve {shorten_id(request.id)}"
+    advice = f"`{command}` lets it run on commit {request.commit[:12]}"
+    if request.is_approved is None:
+        return Decision("needs approval", advice)
+    return Decision("refused", f"the operator refused it; {advice}")

@@ -1,0 +1,95 @@
+"""Run this device's effects beside a worker's agents, off the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Hashable
+
+from msgspec.structs import replace
+
+from waggle.ledger.requests import load_task_offers
+from waggle.space import LocalSpace
+from waggle.state.tasks import Task
+from waggle.workqueue.effects.service import EffectService, read_own_open_reports
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.worker_setup import WorkerContext
+
+POLL_INTERVAL_S = 0.1
+"""How often the thread looks for a request from the worker, or for the end of an effect."""
+
+
+class EffectRounds:
+    """Owns the thread that serves effect tasks. It starts once this device offers an effect."""
+
+    def __init__(self, context: WorkerContext, space: LocalSpace, wakeup: asyncio.Event) -> None:
+        """Store the dependencies. `wakeup` is set whenever the thread has news."""
+        self._context = context
+        self._space = space
+        self._wakeup = wakeup
+        self._job: asyncio.Task[None] | None = None
+        self._stopped = threading.Event()
+        self._wanted: Hashable = None
+        """The summary of the worker's latest snapshot."""
+        self._settled: Hashable = None
+        """The summary for which the thread has nothing left to do."""
+
+    def follow_queue(self, snapshot: Snapshot) -> None:
+        """Have the thread look at the queue if `snapshot` has news, and raise its error."""
+        if self._job is None and self._is_needed():
+            serve = asyncio.to_thread(self._serve, asyncio.get_running_loop())
+            self._job = asyncio.create_task(serve)
+            self._job.add_done_callback(lambda _job: self._wakeup.set())
+        if self._job is not None:
+            self._wanted = _summarize_queue(snapshot)
+            if self._job.done():
+                self._job.result()
+
+    def is_idle(self, snapshot: Snapshot) -> bool:
+        """Return whether no effect is running here or can start, as of `snapshot`."""
+        if self._job is None:
+            return not self._is_needed()
+        return self._settled == _summarize_queue(snapshot)
+
+    async def stop(self) -> None:
+        """End the thread after its current round. Running effects continue without it."""
+        self._stopped.set()
+        if self._job is not None:
+            await asyncio.wait([self._job])
+
+    def _is_needed(self) -> bool:
+        if self._context.effects is None:
+            return False
+        return bool(load_task_offers(self._space) or read_own_open_reports(self._space))
+
+    def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
+        effects = self._context.effects
+        assert effects is not None  # noqa: S101 - checked by `_is_needed`
+
+        def notify(task: Task, message: str) -> None:
+            self._settled = None
+            loop.call_soon_threadsafe(effects.notify, task, message)
+
+        def settle(summary: Hashable) -> None:
+            self._settled = summary
+            self._wakeup.set()
+
+        with self._context.open_space() as space:
+            service = EffectService(space, replace(effects, notify=notify))
+            seen: Hashable = None
+            try:
+                while not self._stopped.wait(POLL_INTERVAL_S):
+                    wanted = self._wanted
+                    is_busy = service.poll(force=wanted != seen)
+                    seen = wanted
+                    settled = None if is_busy else seen
+                    if settled != self._settled:
+                        loop.call_soon_threadsafe(settle, settled)
+            finally:
+                service.detach()
+
+
+def _summarize_queue(snapshot: Snapshot) -> Hashable:
+    """Return a value that changes whenever an effect may have become ready."""
+    finished = frozenset(snapshot.branch.candidate_by_task.items())
+    return snapshot.target.commit, snapshot.queue.paused, len(snapshot.tasks), finished
