@@ -18,11 +18,10 @@ from random import Random
 from waggle.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.workqueue.integration.branch import Branch
-from waggle.workqueue.integration.model import ClaimHolder, QueuedTask, QueueState
+from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask, QueueState
 from waggle.workqueue.scheduling.contention import Bid, Turn, decide_turn
 from waggle.workqueue.scheduling.scheduler import compute_task_states, list_startable_tasks
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, RIVAL_WAIT_MS
-from waggle.workqueue.workers.task_runner import LEASE_S
 
 FLEET_SIZES = (10, 30, 100, 300, 1000)
 WARM_UP_S, MEASURED_S = 1800, 3600

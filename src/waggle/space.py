@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
@@ -323,6 +323,10 @@ class LocalSpace:
         encoded = encode_body(kind, author, get_body_fields(draft.body), key=key)
         validate_body(self.updater.decoders[kind], encoded)
         return PendingLine(encoded, draft.key, draft.content, draft.commits)
+
+    def lift_view_filter(self) -> AbstractContextManager[None]:
+        """Let waggle's own bookkeeping read what is hidden from the sandboxed agent it serves."""
+        return nullcontext()
 
     def scan_for_secrets(self, text: str, *, place: str) -> Sequence[SecretFinding]:
         """Return the suspected secrets in `text`, including this device's own secret values."""

@@ -122,6 +122,7 @@ class RaceOptions(TypedDict, total=False):
     max_size: int
     judge: str | None
     land: bool
+    answer: bool
 
 class _Effects:
     def __call__(

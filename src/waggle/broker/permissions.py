@@ -12,7 +12,8 @@ import os
 import re
 import sqlite3
 import stat
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 from urllib.parse import quote
 
@@ -130,6 +131,15 @@ class RestrictedSpace(LocalSpace):
                 self._filtered_db.create_function(name, 0, function, deterministic=True)
             self._filtered_db.executescript(_FILTER_SQL)
         return self._filtered_db
+
+    @contextmanager
+    def lift_view_filter(self) -> Iterator[None]:
+        viewer = self.viewer
+        self.viewer = None
+        try:
+            yield
+        finally:
+            self.viewer = viewer
 
     # SQL functions used by the filtering views. Lists are returned as JSON.
 
@@ -258,7 +268,9 @@ class BrokerContext(Context):
                 check(self, request)
         if operation.in_race != "results":
             return self._execute_with_view_filter(operation, request, filtered=True)
-        if self._has_published():
+        task = tasks.find_task(self.space.refresh_view(), self.sandboxed_agent.task).body
+        stays_blind = task.wants_answer or task.attempts > 1
+        if self._has_published() and not stays_blind:
             if operation.name != "vote":
                 self._mark_other_candidates_seen()
             return self._execute_with_view_filter(operation, request, filtered=False)
@@ -267,6 +279,11 @@ class BrokerContext(Context):
         except (NotFoundError, AmbiguousError):
             # Give the same error for a hidden candidate and a missing one, so that ids cannot be
             # probed.
+            if stays_blind:
+                raise _build_not_allowed_error(
+                    "this task's attempts are independent, so you can see only your own candidate",
+                    "Finish your work and exit. The candidates are compared afterwards.",
+                ) from None
             raise _build_not_allowed_error(
                 "you can see only your own candidate until you have published it",
                 "Finish your work and run `waggle publish`. Then you can review the others and "

@@ -55,10 +55,17 @@ def is_answer(candidate: BallotCandidate) -> bool:
     return candidate.commit is None and (is_inline or candidate.content == f'["{ANSWER_FILE}"]')
 
 
-def is_voted_down(answer: BallotCandidate) -> bool:
-    """Return whether voters on trusted devices reject `answer`, and none approves it."""
-    tallies = [tally for tally in answer.votes if tally.group.key != UNTRUSTED_GROUP]
-    return any(tally.downs for tally in tallies) and not any(tally.ups for tally in tallies)
+def drop_voted_down_answers(answers: Sequence[BallotCandidate]) -> list[BallotCandidate]:
+    """Return `answers` without the texts that voters on trusted devices have only voted down."""
+    approved = set()
+    rejected = set()
+    for answer in answers:
+        tallies = [tally for tally in answer.votes if tally.group.key != UNTRUSTED_GROUP]
+        if any(tally.ups for tally in tallies):
+            approved.add(answer.result)
+        if any(tally.downs for tally in tallies):
+            rejected.add(answer.result)
+    return [answer for answer in answers if answer.result not in rejected - approved]
 
 
 def drop_rejected_answers(
@@ -106,7 +113,7 @@ def _list_choices(evidence: AnswerEvidence) -> list[BallotCandidate]:
 
 def _explain_hold(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:
     if not choices:
-        if evidence.answers and all(map(is_voted_down, evidence.answers)):
+        if evidence.answers and not drop_voted_down_answers(evidence.answers):
             return (
                 f"every answer was voted down; `waggle approve {shorten_id(evidence.answers[0].id)}"
                 "` accepts one anyway, and editing the task asks again"

@@ -205,3 +205,9 @@ def filter_tasks_with_rulings(db: sqlite3.Connection, tasks: Iterable[str]) -> s
     """Return those of `tasks` that have a ruling."""
     query = "SELECT task FROM json_each(?) JOIN ruling ON task = value"
     return {task for (task,) in db.execute(query, (encode_json_array(tasks),))}
+
+
+def find_rejection(db: sqlite3.Connection, task: str, candidate: str) -> RulingInForce | None:
+    """Return the operator's rejection of `candidate`, or else of all candidates of its `task`."""
+    blanket = (ruling for ruling in list_for_task(db, task) if not ruling.candidate)
+    return get_rejections(db, task).get(candidate) or next(blanket, None)

@@ -12,7 +12,7 @@ import json
 import os
 import signal
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 import psutil
 from msgspec import Struct
@@ -60,7 +60,7 @@ def build_shell_argv(command: str) -> tuple[str, ...]:
 
 
 async def start_program(
-    start: ProgramStart, stdin: bytes, log_path: str, pid_file: str
+    start: ProgramStart, stdin: bytes, log_path: str, pid_file: str, stdout_path: str = ""
 ) -> asyncio.subprocess.Process:
     """Start what a sandbox has wrapped, as `start_process` does."""
     return await start_process(
@@ -71,6 +71,7 @@ async def start_program(
         stdin=stdin,
         log_path=log_path,
         pid_file=pid_file,
+        stdout_path=stdout_path,
     )
 
 
@@ -83,12 +84,13 @@ async def start_process(
     log_path: str,
     pid_file: str,
     fds: Sequence[int] = (),
+    stdout_path: str = "",
 ) -> asyncio.subprocess.Process:
     """Start a program as the leader of a new process group, appending its output to `log_path`.
 
     Standard input comes from a file, so a program that never reads it cannot block the caller. The
     process is recorded in `pid_file` for `kill_orphans`. Raises `environment` if it cannot be
-    started.
+    started. With `stdout_path`, standard output replaces that file, and is kept out of the log.
     """
     _write_pid_file(pid_file, None)
     # bubblewrap's PID namespace ends every process, so there they need no marker.
@@ -97,6 +99,7 @@ async def start_process(
         os.makedirs(os.path.dirname(log_path), exist_ok=True)
         with (
             open(log_path, "ab", opener=capped_log.open_private) as sink,  # noqa: ASYNC230 - a quick local call
+            open(stdout_path or os.devnull, "wb", opener=capped_log.open_private) as stdout,  # noqa: ASYNC230
             open_stdin_file(stdin) as source,
             strays.open_marker(pid_file) if is_marked else contextlib.nullcontext() as marker_fd,
         ):
@@ -105,8 +108,8 @@ async def start_process(
                 cwd=cwd,
                 env={**env, PID_FILE_VARIABLE: pid_file},
                 stdin=source,
-                stdout=sink,
-                stderr=asyncio.subprocess.STDOUT,
+                stdout=stdout if stdout_path else sink,
+                stderr=sink,
                 start_new_session=True,
                 pass_fds=(*filter(None, [marker_fd]), *fds),
             )
@@ -222,6 +225,20 @@ async def _trim_log_periodically(log_path: str) -> None:
     while True:
         await asyncio.sleep(TRIM_INTERVAL_S)
         await asyncio.to_thread(capped_log.deallocate_middle, log_path)
+
+
+@contextlib.asynccontextmanager
+async def merge_stdout_afterwards(stdout_path: str, log_path: str) -> AsyncIterator[None]:
+    """Limit the size of a program's separate standard output, if any, then add it to its log."""
+    if not stdout_path:
+        yield
+        return
+    trim_task = asyncio.create_task(_trim_log_periodically(stdout_path))
+    try:
+        yield
+    finally:
+        trim_task.cancel()
+        await asyncio.shield(asyncio.to_thread(capped_log.append_log, stdout_path, log_path))
 
 
 def get_start_time(pid: int) -> float | None:

@@ -21,7 +21,8 @@ _FENCED_TASKS = f"""SELECT id FROM task WHERE +visible = 1 AND +state = 'open' A
 
 def update_fences(space: LocalSpace) -> bool:
     """Fence the open tasks that need it, release the others, and return whether that wrote."""
-    db = space.refresh_view()
+    with space.lift_view_filter():
+        db = space.refresh_view()
     now_ms = space.runtime.now_ms()
     needed = {task for (task,) in db.execute(_FENCED_TASKS)}
     fences = claims.list_fences(db, now_ms)

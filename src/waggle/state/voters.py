@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from waggle.errors import WaggleError
+from waggle.errors import InvalidError, WaggleError
 from waggle.log.entry import DEVICE_CHARS, format_writer
 from waggle.ranking import ballot
+from waggle.ranking.outcome import Stage, parse_rule_expression
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.votes import ANY_DEVICE, identify_voter
 from waggle.space import LocalSpace
@@ -30,6 +31,14 @@ def get_task_rule(body: TaskAdd) -> str:
         return ANSWER_RULE
     voters = {identify_voter(voter, body.electorate) for voter in body.electorate}
     return f"threshold({len(voters) // 2 + 1}) > {ANSWER_RULE}"
+
+
+def parse_task_rule(body: TaskAdd) -> tuple[Stage, ...]:
+    """Return the stages of the rule of the answer task `body`, or the default if it is unknown."""
+    try:
+        return parse_rule_expression(get_task_rule(body))
+    except InvalidError:  # it may come from a newer version
+        return parse_rule_expression(ANSWER_RULE)
 
 
 def count_deciding_votes(space: LocalSpace, task: Task) -> dict[str, int]:

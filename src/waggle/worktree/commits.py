@@ -261,6 +261,12 @@ def commit_tree(repository: Repository, tree: str, base: str | None, message: st
     )
 
 
+def create_empty_commit(repository: Repository) -> str:
+    """Return a new commit without files or parents, on no branch."""
+    tree = open_common_git(repository).run_text("hash-object", "-w", "-t", "tree", os.devnull)
+    return commit_tree(repository, tree, None, "no files")
+
+
 def write_modified_tree(
     repository: Repository, base: str, entries: bytes, removed: Iterable[bytes] = ()
 ) -> str:

@@ -20,7 +20,7 @@ from waggle.sync.rate_limit import (
     compute_sync_interval_s,
     compute_worker_delay_s,
 )
-from waggle.workqueue.workers.task_runner import LEASE_S
+from waggle.workqueue.integration.model import LEASE_S
 
 PUSHES_A_MINUTE_MAX = 6
 """What GitHub recommends for one repository (docs.github.com, "Repository limits")."""

@@ -122,7 +122,7 @@ def _build_prompt_and_work_from_review(
     space: LocalSpace, task: Task, run: Run
 ) -> tuple[str, EarlierWork | None]:
     comments = remarks.list_comments_for_run(space.refresh_view(), task.id, space.replica, run.slot)
-    if not comments:
+    if not comments or task.body.wants_answer:  # an out-of-date answer is asked for again
         return task_text.load_prompt_with_answers(space, task), None
     candidate = comments[0].candidate
     commit = candidates.get_origin(space.refresh_view(), candidate).commit or ""

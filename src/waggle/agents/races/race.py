@@ -24,6 +24,7 @@ from waggle.agents.races.race_status import (
     was_race_interrupted,
 )
 from waggle.agents.reviews import judging
+from waggle.agents.reviews.answer_vote import AnswerJury
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.runs import uncaptured_files
@@ -33,6 +34,7 @@ from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.steering import is_run_stopped
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.sandbox import process, withheld
 from waggle.space import LocalSpace
@@ -98,6 +100,8 @@ class Race:
         self.hidden_tests = hidden_tests
         self.only_slots: Collection[int] = ()
         """The slots of the runs to execute. If empty, all runs are executed."""
+        self.judge: str | None = None
+        """The agent that votes on answers, in place of the race's own clients."""
         self.log_dir = space.get_run_path(task.id)
         self.unfinished: list[WaggleError] = []
         """The errors that kept runs from finishing. They do not affect the other runs."""
@@ -170,7 +174,10 @@ class Race:
                 is_stopped = not self._read_task_stops() <= earlier_stops
                 runs = [] if self.only_slots or is_stopped else self._plan_revisions()
             await self._baseline_task
-            await self._compare_candidates()
+            if self.task.body.wants_answer:
+                await self._choose_answer()
+            else:
+                await self._compare_candidates()
         finally:
             self._baseline_task.cancel()
             await asyncio.wait({self._baseline_task})
@@ -217,7 +224,7 @@ class Race:
             if stored.keys() >= {*suite.commands}:
                 suite.adopt_baseline(base, stored)
             return
-        if not body.tests:
+        if body.wants_answer or not body.tests:
             baselines.save_baseline(space, self.task.id, [])
             return
         self._emit("rehearsal", message="Running baseline tests...")
@@ -295,6 +302,8 @@ class Race:
             async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
                 if not await self._run_attempt(run, is_stopped=is_stopped):
                     return
+        if self.task.body.wants_answer:
+            return
         hidden = load_hidden_tests(self.space, self.task.id)
         hidden_count = len(hidden.tests) if hidden else 0
         for candidate, commit in list_untested_candidates(self.space, self.task, run, hidden_count):
@@ -431,6 +440,21 @@ class Race:
             self.distinguishing_tests = await compare_candidates(
                 self._suite, self.task, lambda message: self._emit("finals", message=message)
             )
+
+    async def _choose_answer(self) -> None:
+        finished = (run for run in select_runs(self.space, self.task, ()) if run.status == "done")
+        jury = AnswerJury(
+            space=self.space,
+            task=self.task.id,
+            judge=self.judge,
+            agents=[command_lines.expand_home(run.command) for run in finished],
+            by=Agent(name="waggle"),
+            base=self.task.body.base or "",
+            environments=self._environments,
+            directory=self.options.directory,
+            report=lambda event, message: self._emit(event, message=message),
+        )
+        await jury.choose_answer()
 
     def remove_run_dirs(self) -> None:
         """Remove the run directories whose work is saved, including those of a killed race.

@@ -10,6 +10,8 @@ import os
 import shlex
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from waggle.agents import command_lines
 from waggle.agents.runs import prompts
 from waggle.errors import WaggleError
@@ -17,7 +19,9 @@ from waggle.git.locate import Repository
 from waggle.log.entry import Agent, format_writer
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
+from waggle.state.fences import update_fences
 from waggle.state.runs import RunPlan, list_runs
+from waggle.state.task_entries import fill_unset_fields
 from waggle.state.tasks import Task, TaskAdd
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
@@ -60,7 +64,13 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
             f"instructions yourself: `waggle task edit {shorten_id(task.id)} --title TITLE "
             "--prompt TEXT`.",
         )
-    return task
+    return apply_local_terms(space, task)
+
+
+def apply_local_terms(space: LocalSpace, task: Task) -> Task:
+    """Return `task` with the tests and setup that a race here has set where it has none."""
+    body = fill_unset_fields(space.refresh_view(), task.id, space.replica, task.body)
+    return replace(task, body=body)
 
 
 def create_race_task(
@@ -81,6 +91,7 @@ def create_race_task(
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
     if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
         plan_runs_and_claim_task(space, task.id, agents, by)
+    update_fences(space)
     return task.id
 
 

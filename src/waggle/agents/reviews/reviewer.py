@@ -30,6 +30,7 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, split_patch_by_file
 
+DROPPED_REASON = "(its reason may hold a secret and was dropped)"
 REVIEW_TIMEOUT_S = 600.0
 DIFF_CHARS_MAX = 60_000
 """A longer diff is truncated, so that the prompt still fits in a command-line argument."""
@@ -178,7 +179,7 @@ def build_no_decision_error(answer: ClientAnswer, log_path: str) -> WaggleError:
 def clean_reason(reason: str) -> str:
     """Return a reviewer's `reason` in a form that the log accepts."""
     if scan_text(reason, location="review"):  # it would get the entry quarantined
-        return "(its reason may hold a secret and was dropped)"
+        return DROPPED_REASON
     return truncate_middle(command_lines.abbreviate_home(reason), REASON_CHARS_MAX)
 
 

@@ -1,157 +1,48 @@
-"""One agent's attempt at a task: its directory, process, checkpoints and outcome."""
+"""One agent's attempt at a task, which ends with a change, an answer or a question."""
 
 from __future__ import annotations
 
 import asyncio
 import glob
 import os
-from collections.abc import Callable
 
-import msgspec
-
-from waggle.agents import command_lines
-from waggle.agents.events import Event, EventName
-from waggle.agents.runs import reports, sessions, uncaptured_files
+from waggle.agents.runs import reports, run_answers, uncaptured_files
+from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
-from waggle.agents.runs.checkpointer import Checkpointer, NotSavedError
-from waggle.agents.runs.conversation import Conversation
-from waggle.agents.runs.denied_hosts import DeniedHosts
-from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
+from waggle.agents.runs.checkpointer import NotSavedError
 from waggle.agents.runs.publish import AuthorKind, Claims, publish_commit
 from waggle.agents.runs.reports import AgentReport
-from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
-from waggle.agents.runs.sessions import EarlierWork, get_session_dir
-from waggle.agents.runs.steering import Briefing, Steering, is_run_stopped
+from waggle.agents.runs.steering import is_run_stopped
 from waggle.agents.runs.submission import (
-    NOTE_CHARS_MAX,
     REFUSAL_CODES,
     DeliveryResult,
-    Publish,
     Submission,
     format_exit_status,
     format_unfinished_reason,
 )
-from waggle.clients.output import final_message
+from waggle.clients.output import answer_text, final_message
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.ranking import candidates
 from waggle.sandbox import process
-from waggle.sandbox.base import ProgramStart
-from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.process import ProcessEnd
 from waggle.sandbox.service_spec import ServiceError
-from waggle.sandbox.services.run import ServiceRun
 from waggle.shared_files import agent_edits
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import EndStatus, Run, RunEnd
-from waggle.state.tasks import Task
-from waggle.utils.files import read_cache_file, write_private_file
-from waggle.worktree import commits, run_dirs
+from waggle.state.runs import EndStatus
+from waggle.utils.clock import OUTPUT_BYTES_MAX
+from waggle.utils.files import read_cache_file, remove_if_present
+from waggle.utils.text import shorten_id
+from waggle.worktree import commits
 from waggle.worktree.commits import format_paths
 from waggle.worktree.messages import read_agent_message
 from waggle.worktree.run_dirs import Worktree
 
 _PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
-_SUCCESS = ProcessEnd(exit=0, timed_out=False, duration_ms=0)
 
 
-class AttemptRunner:
-    """Executes one run. Anything that blocks for long runs in a thread or a process."""
-
-    def __init__(  # noqa: PLR0913 - the arguments are independent
-        self,
-        space: LocalSpace,
-        task: Task,
-        run: Run,
-        options: RunOptions,
-        run_context: RunContext,
-        on_event: Callable[[Event], None],
-        prompt: str,
-        *,
-        publish: Publish | None = None,
-        start_commit: str | None = None,
-        earlier: EarlierWork | None = None,
-    ) -> None:
-        """Set up the run without starting it.
-
-        `publish` receives the submission. `start_commit` holds the work of another run to start
-        from. `earlier` is the work to continue after review comments or an answer.
-        """
-        self.space = space
-        self.task = task
-        self.earlier = earlier
-        self.start_commit = (earlier and earlier.commit) or start_commit
-        self._publish = publish or self._publish_candidate
-        self.prompt = self._planned_prompt = prompt
-        self.run = run
-        self.options = options
-        self.run_context = run_context
-        self.on_event = on_event
-        self.by = build_agent_identity(run, options.session)
-        self.base = run.base or task.body.base or ""
-        self.directory = os.path.join(options.directory, run.label)
-        log_dir = space.get_run_path(task.id)
-        self.log_path = os.path.join(log_dir, f"{run.label}.log")
-        self.pid_file = os.path.join(log_dir, f"{run.label}.process")
-        self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
-        self._denied = DeniedHosts(log_dir, run, lambda text: self._emit("warning", message=text))
-        self.command = command_lines.resolve_logged_spec(run.command)
-        self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
-        sandbox = run_context.test_env.sandbox
-        self.checkpointer = Checkpointer(
-            space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
-        )
-        self.uncaptured: list[str] = []
-        """Descriptions of the work in the run directory that no candidate contains."""
-        self.keep_reason: str | None = None
-        """The reason why the run directory must be kept, if there is one."""
-        self.steering = Steering(space, task, run, self.by, earlier)
-        self.is_stopped = False
-        """Whether the user has stopped the run."""
-        self.submits_when_stopped = True
-        """Whether a stopped run's work becomes a candidate, as opposed to staying a checkpoint."""
-        self._is_redirected = False
-        """Whether the agent was interrupted so that it can be told something."""
-        self.shared_file_edits: agent_edits.FileEdits = {}
-        """The agent's edits to its copies of shared files."""
-        self._question = ""
-        self._spent_ms = 0
-        """How long the agent ran before its last start. One time limit covers all its starts."""
-
-    # --- Preparation -----------------------------------------------------------------------------
-
-    async def get_or_create_worktree(self) -> Worktree:
-        """Return the run's existing worktree, or create one from the last checkpoint."""
-        if process.kill_orphans(self.pid_file):
-            self._emit(
-                "took_over", message="stopped an agent that was left running by a killed race"
-            )
-        repository, commit = self.space.repository, self.checkpointer.commit
-        tree = run_dirs.reopen_worktree(self.directory, self.base)
-        if tree is None:
-            await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
-            tree = await asyncio.to_thread(
-                run_dirs.create_worktree,
-                repository,
-                self.directory,
-                self.base,
-                content=commit or self.start_commit,
-            )
-        await asyncio.to_thread(
-            self.run_context.test_env.sandbox.provision_worktree,
-            tree,
-            self.run_context.test_env.prepared,
-        )
-        if (
-            agent_edits.save_base_copies(self.space, tree)
-            and self.earlier
-            and self.earlier.candidate
-        ):
-            agent_edits.merge_edits_into_run(self.space, tree, self.earlier.candidate)
-        return tree
-
-    # --- Running the agent -----------------------------------------------------------------------
+class AttemptRunner(AgentRun):
+    """Runs an agent, publishes what it leaves, and records how the run ended."""
 
     async def execute(self, tree: Worktree) -> None:
         """Run the agent to completion and record the outcome."""
@@ -166,7 +57,7 @@ class AttemptRunner:
                     self.conversation.reader = await asyncio.to_thread(
                         self.conversation.build_reader_from_log
                     )
-                process_end = process_end or _SUCCESS
+                process_end = process_end or SUCCESS
         except NotSavedError:  # keep the directory so that a resumed race can try again
             uncaptured_files.mark_unsaved(self.directory)
             raise
@@ -184,148 +75,14 @@ class AttemptRunner:
             await asyncio.to_thread(self.run_context.test_env.sandbox.remove_run, tree)
         process.remove_pid_file(self.pid_file)
         process.remove_pid_file(self.outcome_path)
-
-    async def _save_session(self, tree: Worktree) -> None:
-        session_dir = get_session_dir(self.space, self.task.id, self.run)
-        await asyncio.to_thread(sessions.save_session, self.command.client, tree, session_dir)
-
-    def save_process_end(self, process_end: ProcessEnd = _SUCCESS) -> ProcessEnd:
-        """Save how the agent exited until the log records it, so that it never runs twice."""
-        write_private_file(self.outcome_path, msgspec.json.encode(process_end).decode())
-        return process_end
-
-    async def _run_agent(self, tree: Worktree) -> ProcessEnd:
-        """Run the agent until it ends by itself or is stopped, and resume it with any news.
-
-        Start over if its client cannot resume the conversation.
-        """
-        restart = False
-        while True:
-            self._is_redirected = False
-            process_end = await self._run_with_services(tree, restart=restart)
-            self._spent_ms += process_end.duration_ms
-            was_ended = self.is_stopped or self._is_redirected or process_end.timed_out
-            has_failed = bool(process_end.exit) and not was_ended
-            restart = has_failed and not restart and self.conversation.has_failed_to_resume()
-            has_late_news = not (process_end.exit or was_ended) and self.steering.has_news()
-            if restart:
-                message = "the client could not resume the conversation; starting a new one"
-                self._emit("warning", message=message)
-            elif self.is_stopped or not (self._is_redirected or has_late_news):
-                return msgspec.structs.replace(process_end, duration_ms=self._spent_ms)
-            process.remove_pid_file(self.outcome_path)
-
-    async def _watch_log(
-        self, agent_process: asyncio.subprocess.Process, briefing: Briefing, exited: asyncio.Event
-    ) -> None:
-        """Interrupt the agent if there is a stop or news for it."""
-        is_client = self.command.output_format is not None
-        action = await self.steering.wait_for_action(
-            briefing, exited, lambda: not is_client or self.conversation.reader.has_events
-        )
-        if action and agent_process.returncode is None:  # otherwise its PID may have been reused
-            self.is_stopped, self._is_redirected = action == "stop", action == "redirect"
-            await process.stop_process(agent_process)
-
-    async def _run_with_services(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
-        async with ServiceRun(
-            "agent", lambda text: self._emit("warning", message=text)
-        ) as services:
-            with self._denied.create_gateway() as gateway:
-                process_end = await self._run_client(tree, gateway, services, restart=restart)
-            await asyncio.to_thread(gateway.record_refused_ports, self.log_path)
-            return process_end
-
-    async def _run_client(
-        self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
-    ) -> ProcessEnd:
-        briefing = self.steering.build_briefing(self._planned_prompt)
-        self.prompt = briefing.prompt
-        start, stdin = await asyncio.to_thread(
-            self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
-        )
-        self.steering.record_offer(briefing, self.log_path)
-        for warning in self.run_context.logins.take_warnings():
-            self._emit("warning", message=warning)
-        offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
-        agent_process = await process.start_program(start, stdin, self.log_path, self.pid_file)
-        self._emit("started", log=self.log_path, message="; ".join(briefing.summary) or None)
-        exited = asyncio.Event()
-        watch_task = asyncio.create_task(self._watch_log(agent_process, briefing, exited))
-        checkpoint_task = asyncio.create_task(
-            self.checkpointer.save_periodically(tree, exited, self.options.checkpoint_s)
-        )
-        output_task = asyncio.create_task(
-            self.conversation.follow_output(
-                offset,
-                exited,
-                agent_process,
-                self._emit_activity,
-                on_warning=lambda warning: self._emit("warning", message=warning),
-                silence_s=self.options.silence_s,
-                home=tree.home,
-            )
-        )
-        limit_s = self.options.timeout_s and self.options.timeout_s - self._spent_ms / 1000
-        try:
-            outcome = await process.wait_for_process(
-                agent_process, limit_s, self.pid_file, self.log_path
-            )
-            if process.has_succeeded_by_itself(agent_process):  # perhaps before the watcher looked
-                self.steering.record_delivery(briefing)
-            if self._is_redirected or (self.is_stopped and not self.submits_when_stopped):
-                return outcome  # The run is not over, so a worker that takes it over resumes it.
-            if not self.is_stopped:
-                services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
-            return self.save_process_end(outcome)
-        except asyncio.CancelledError:
-            if process.has_succeeded_by_itself(agent_process):  # while its children were killed
-                self.save_process_end()
-            raise
-        finally:
-            # This also runs when the operator stops the race: the agent's work so far is saved, and
-            # a resumed race continues from it.
-            exited.set()
-            # Unlike `gather`, `wait` leaves them running if this task is cancelled a second time.
-            for finished in (await asyncio.wait((watch_task, checkpoint_task, output_task)))[0]:
-                finished.result()
-            await asyncio.to_thread(self.run_context.logins.sync_and_untrack_home, tree.home)
-
-    def _build_start_and_stdin(
-        self,
-        tree: Worktree,
-        gateway: NetworkGateway,
-        services: ServiceRun,
-        briefing: Briefing,
-        *,
-        restart: bool,
-    ) -> tuple[ProgramStart, bytes]:
-        """Return how to start the client in `tree`, and its standard input."""
-        test_env = self.run_context.test_env
-        prompt = self.conversation.prepare(
-            tree, briefing, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
-        )
-        home = test_env.sandbox.get_home_dir(tree)
-        return build_program_start_and_stdin(
-            test_env,
-            self.run_context.logins,
-            tree,
-            self.command,
-            self.task,
-            prompt=prompt,
-            session=self.conversation.session_id,
-            variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
-            broker=self.run_context.brokers.open(self.run, self.by, tree.tree),
-            gateway=gateway,
-            services=services,
-        )
-
-    # --- Finishing the run -----------------------------------------------------------------------
+        if self.stdout_path:
+            remove_if_present(self.stdout_path)
 
     async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = self.conversation.finish(process_end.exit, tree.home)
         full_commit = self.checkpointer.commit
-        await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
+        if not self.task.body.wants_answer:
+            await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
         if (
             summary.error is not None
             and summary.error.kind in _PAUSING_ERROR_KINDS
@@ -343,22 +100,18 @@ class AttemptRunner:
         status: EndStatus = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
         status = "stopped" if self.is_stopped else status
         report = self._read_report(tree)
+        if self.task.body.wants_answer:
+            self._end_with_answer(report, status, process_end)
+            self.checkpointer.drop_checkpoint()
+            return
+        is_unchanged = not await asyncio.to_thread(self._has_changes, full_commit or self.base)
+        if is_unchanged and status == "done" and (text := self._find_unrequested_answer(report)):
+            self._end_with_unrequested_answer(text, report, process_end)
+            return
         if question := await asyncio.to_thread(self._find_question, report, status, full_commit):
             self._question = reports.record_question(self.space, self.run, question, self.by)
-        if full_commit is None or not await asyncio.to_thread(self._has_changes, full_commit):
-            message_suffix = (
-                f"; last message: {summary.last_message}" if summary.last_message else ""
-            )
-            empty_status: EndStatus = "empty" if status == "done" else status
-            uncaptured_suffix = (
-                " that a candidate can include; its directory is kept because it has "
-                f"{'; '.join(self.uncaptured)}"
-            )
-            self._record_run_end(
-                empty_status,
-                process_end,
-                f"made no changes{uncaptured_suffix if self.uncaptured else message_suffix}",
-            )
+        if full_commit is None or is_unchanged:
+            self._end_without_changes(status, process_end)
             return
         await self._publish_and_end_run(
             full_commit,
@@ -366,6 +119,86 @@ class AttemptRunner:
             status,
             process_end,
         )
+
+    def _end_without_changes(self, status: EndStatus, process_end: ProcessEnd) -> None:
+        note = "made no changes"
+        if self.uncaptured:
+            note += " that a candidate can include; its directory is kept because it has "
+            note += "; ".join(self.uncaptured)
+        elif status == "done" and not self.earlier:
+            note += f" (for a question, use --answer){self._describe_last_message()}"
+        else:
+            note += self._describe_last_message()
+        self._record_run_end("empty" if status == "done" else status, process_end, note)
+
+    def _end_with_answer(
+        self, report: AgentReport, status: EndStatus, process_end: ProcessEnd
+    ) -> None:
+        """End a run on a task that asks for an answer."""
+        if unfinished := format_unfinished_reason(status, process_end.exit):
+            note = f"gave no answer: {unfinished}{self._describe_last_message()}"
+            self._record_run_end(status, process_end, note)
+            return
+        try:
+            reply = run_answers.read_reply(self, report)
+            if reply.text:
+                candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
+                self._record_run_end("done", process_end, "", candidate)
+                return
+        except WaggleError as error:
+            self._end_after_refusal(error, process_end)
+            return
+        if reply.question:
+            self._question = reports.record_question(self.space, self.run, reply.question, self.by)
+        self._record_run_end("empty", process_end, "gave no answer: its output was empty")
+
+    def _find_unrequested_answer(self, report: AgentReport) -> str:
+        """Return what the agent explicitly answered to a task that asks for a change, or ""."""
+        message = self._read_final_message()
+        if report.question or final_message.find_marked_question(message):
+            return ""
+        return (report.answer or answer_text.find_marked_answer(message)).strip()
+
+    def _end_with_unrequested_answer(
+        self, text: str, report: AgentReport, process_end: ProcessEnd
+    ) -> None:
+        """Put `text` to the person as a question, because another attempt would only repeat it."""
+        accept = f"waggle task done {shorten_id(self.task.id)}"
+        if self.run.base is not None:  # in a race, a candidate would compete with the changes
+            try:
+                reply = run_answers.Reply(text)
+                candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
+                accept += f" --result {shorten_id(candidate)}"
+            except WaggleError as error:
+                self._end_after_refusal(error, process_end)
+                return
+        question = (
+            f"The agent answered instead of changing files, which `{accept}` accepts:\n\n"
+            + final_message.strip_terminal_controls(text)
+        )
+        self._question = reports.record_question(self.space, self.run, question, self.by)
+        self._record_run_end("empty", process_end, "")
+
+    def _end_after_refusal(self, error: WaggleError, process_end: ProcessEnd) -> None:
+        """End the run if `error` is the log's refusal of its candidate, and otherwise raise it."""
+        if error.code not in REFUSAL_CODES:
+            raise error
+        note = f"{error.message}.\n{error.next_step}"
+        self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
+
+    def _read_last_message(self) -> str:
+        """Return the last line of the agent's output, or "" if it may hold a secret."""
+        last = self.conversation.reader.summary.last_message
+        return "" if self.space.scan_for_secrets(last, place="note") else last
+
+    def _describe_last_message(self) -> str:
+        last = self._read_last_message()
+        return f"; last message: {last}" if last else ""
+
+    def _classify_origin(self) -> AuthorKind:
+        hides_other_runs = self.run_context.test_env.sandbox.capabilities.hides_waggle_files
+        has_seen_others = self.earlier or self.run_context.brokers.has_seen_candidates(self.run)
+        return "blind" if hides_other_runs and not has_seen_others else "race"
 
     async def _publish_and_end_run(
         self, full_commit: str, claims: Claims, status: EndStatus, process_end: ProcessEnd
@@ -377,36 +210,25 @@ class AttemptRunner:
             flags.append(
                 f"omits files that are too large for a candidate: {format_paths(oversized)}"
             )
-        hides_other_runs = self.run_context.test_env.sandbox.capabilities.hides_waggle_files
-        is_blind = (
-            hides_other_runs
-            and not self.earlier
-            and not self.run_context.brokers.has_seen_candidates(self.run)
-        )
         try:
-            origin: AuthorKind = "blind" if is_blind else "race"
             submission = Submission(
                 commit=commit,
                 claims=claims,
                 flags=tuple(flags),
-                origin=origin,
+                origin=self._classify_origin(),
                 unfinished=format_unfinished_reason(status, process_end.exit),
                 question=self._question,
                 denied_hosts=self._denied.hosts,
                 text_hash=self.steering.text_hash,
             )
-            delivered = await self._publish(submission)
+            delivered = await (self._publish or self._publish_candidate)(submission)
         except WaggleError as error:
-            if error.code not in REFUSAL_CODES:
-                raise
-            note = f"{error.message}.\n{error.next_step}"
-            self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
+            self._end_after_refusal(error, process_end)
             return
         candidate = delivered.candidate or self._find_self_published_candidate()
         if candidate and self.shared_file_edits:
             agent_edits.publish_edits(self.space, self.shared_file_edits, candidate, self.by)
-        last = self.conversation.reader.summary.last_message
-        last = "" if self.space.scan_for_secrets(last, place="note") else last
+        last = self._read_last_message()
         ending = {"done": "", "stopped": "stopped by the user"}.get(status, last)
         self._record_run_end(status, process_end, f"{delivered.note}\n{ending}".strip(), candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
@@ -508,6 +330,8 @@ class AttemptRunner:
     def _read_report(self, tree: Worktree) -> AgentReport:
         """Return what the agent wrote to $WAGGLE_REPORT; a malformed report claims nothing."""
         try:
+            if self.task.body.wants_answer:
+                return reports.read_report(tree.home, OUTPUT_BYTES_MAX)
             return reports.read_report(tree.home)
         except ValueError as error:
             self._emit("report_ignored", message=f"ignored a malformed report: {error}")
@@ -543,58 +367,3 @@ class AttemptRunner:
                 "warning", message="dropped the commit message because it may contain a secret"
             )
         return reports.build_claims(report, self.conversation.tokens, message or None)
-
-    def _record_run_end(
-        self,
-        status: EndStatus,
-        process_end: ProcessEnd | None,
-        note: str,
-        candidate: str | None = None,
-    ) -> None:
-        summary = self.conversation.reader.summary
-        if self._question:
-            question_note = reports.format_question_note(self.task.id, self._question)
-            note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
-        note = note if candidate else self._denied.append_to_note(note)
-        body = RunEnd(
-            task=self.task.id,
-            slot=self.run.slot,
-            status=status,
-            exit=process_end.exit if process_end else None,
-            duration_ms=process_end.duration_ms if process_end else 0,
-            candidate=candidate,
-            note=command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX],
-            until=summary.error.until_ms if summary.error else None,
-            tokens=self.conversation.tokens,
-            cost_microusd=self.conversation.cost_microusd,
-            model=summary.model,
-            session=summary.session,
-            text_hash=self.steering.text_hash,
-        )
-        self.space.append(Draft(body=body), self.by)
-        self._emit(
-            "ended",
-            status=status,
-            candidate=candidate,
-            exit=body.exit,
-            duration_ms=body.duration_ms,
-            message=note or None,
-            question=self._question or None,
-            log=self.log_path,
-        )
-
-    def _emit_activity(self, activity: str) -> None:
-        passed, total = self.conversation.reader.pass_count or (None, None)
-        fails = total - passed if total is not None and passed is not None else None
-        tokens, cost = self.conversation.tokens, self.conversation.cost_microusd
-        self._emit(
-            "doing", message=activity, tests=total, fails=fails, tokens=tokens, cost_microusd=cost
-        )
-
-    def _emit_checkpoint(self, n: int, size: int) -> None:
-        self._emit("checkpoint", n=n, size=size)
-
-    def _emit(self, event: EventName, **fields: str | int | None) -> None:
-        self.on_event(
-            Event(event=event, task=self.task.id, slot=self.run.slot, agent=self.by.name, **fields)  # type: ignore[arg-type]
-        )

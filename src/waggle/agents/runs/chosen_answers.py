@@ -9,7 +9,7 @@ import msgspec
 
 from waggle.agents.runs.prompts import read_entry_file
 from waggle.agents.runs.text_versions import TextVersion
-from waggle.errors import InvalidError, WaggleError
+from waggle.errors import WaggleError
 from waggle.ranking import answer_choice, outcome
 from waggle.ranking.answer_choice import ANSWER_FILE, AnswerDecision, AnswerEvidence, is_answer
 from waggle.ranking.ballot import Ballot, BallotCandidate, read_ballot
@@ -159,10 +159,7 @@ class AnswerReader:
         )
 
     def _find_elected_answers(self, task: Task, ballot: Ballot) -> frozenset[str]:
-        try:
-            stages = outcome.parse_rule_expression(voters.get_task_rule(task.body))
-        except InvalidError:  # a newer version's rule decides nothing here
-            return frozenset()
+        stages = voters.parse_task_rule(task.body)
         approvals = voters.count_deciding_votes(self._space, task)
         return outcome.find_decided_candidates(ballot, stages, approvals)
 

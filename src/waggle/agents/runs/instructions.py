@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from waggle.agents import command_lines
+from waggle.clients.output.answer_text import ANSWER_MARKER
 from waggle.clients.output.final_message import CHANGES_MARKER, COMMIT_MARKER, QUESTION_MARKER
 from waggle.sandbox.service_spec import Services
 from waggle.space import LocalSpace
@@ -39,12 +40,32 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
         f" by the commit message for your change. {commit_rules}".strip(),
         (
+            "If the task needs no change, for example because it is already done, say why in a line"
+            f" that starts with `{ANSWER_MARKER}` instead."
+        ),
+        (
             "Nobody is watching this session. If you cannot continue without a decision, end your"
             f" final message with a line that starts with `{QUESTION_MARKER}` instead. You will be"
             " resumed with the answer."
         ),
     ]
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
+
+
+def describe_answer_format(command: command_lines.AgentCommand) -> str:
+    """Return the text that tells a client how to give an answer; "" for a plain command line."""
+    if command.output_format is None:
+        return ""
+    return f"""
+
+---
+
+- Your final message is the result, so it must be complete by itself. Start it with \
+`{ANSWER_MARKER}` and your conclusion, and then give your evidence.
+- You may change files to try things, but those changes are discarded.
+- You may end with a line `CONFIDENCE: N`, where N is from 0 to 100.
+- Nobody is watching this session. If you cannot answer without a decision, start your final \
+message with `{QUESTION_MARKER}` instead. You will be resumed with the reply."""
 
 
 def describe_pull_request(space: LocalSpace, task: str, spec: str, base: str) -> str:

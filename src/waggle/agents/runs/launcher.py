@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs.client_sandbox import wrap_client_command
-from waggle.agents.runs.instructions import describe_services
+from waggle.agents.runs.instructions import describe_answer_format, describe_services
 from waggle.agents.runs.reports import REPORT_FILE
 from waggle.log.entry import Agent
 from waggle.sandbox.base import ProgramStart
@@ -46,6 +46,9 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
         directory = ""  # the user was in a directory that git does not track
+    if task.body.wants_answer:
+        prompt += describe_answer_format(command)
+        variables = {**variables, "WAGGLE_ANSWER": "1"}
     launch = command_lines.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
         _replace_nul(prompt) + describe_services(command, test_env.sandbox.policy.services),

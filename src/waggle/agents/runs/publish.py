@@ -14,6 +14,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
+from waggle.ranking.answer_choice import ANSWER_FILE
 from waggle.ranking.candidates import Candidate
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
@@ -21,8 +22,11 @@ from waggle.state.answers import AnswersUsed
 from waggle.state.branch import split_candidates
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
+from waggle.utils.parsing import format_byte_limit
 from waggle.worktree import commits
 
+INLINE_ANSWER_BYTES_MAX = 8 * 1024
+"""An answer of this size fits into an entry, even if JSON has to escape every character."""
 AuthorKind = Literal["freely", "race", "blind"]
 """Who made a candidate: any caller, an agent in a race, or one that saw no other candidates."""
 
@@ -131,14 +135,16 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     draft = Draft(
         body=body, key=key, commits=(commit,), diff=diff, with_past=worker_report is not None
     )
-    _record_used_answers(space, task, text_hash, by)
+    with space.lift_view_filter():
+        _record_used_answers(space, task, text_hash, by)
     written = space.append(draft, by)
     space.commit_journal()
     return written
 
 
 def _hash_task_prompt(space: LocalSpace, task: Task) -> str:
-    return AnswerReader(space).read_text_version(task).hash_without_note()
+    with space.lift_view_filter():
+        return AnswerReader(space).read_text_version(task).hash_without_note()
 
 
 def _record_used_answers(space: LocalSpace, task: Task, text_hash: str, by: Agent) -> None:
@@ -193,7 +199,7 @@ def hash_content(text: str | None, files: Mapping[str, bytes]) -> str:
     return hasher.hexdigest()
 
 
-def publish_content(
+def publish_content(  # noqa: PLR0913 - the arguments are independent
     space: LocalSpace,
     task: Task,
     by: Agent,
@@ -203,6 +209,8 @@ def publish_content(
     claims: Claims,
     key: str | None = None,
     raced: bool = False,
+    blind: bool = False,
+    text_hash: str | None = None,
 ) -> Written:
     """Publish `text` or `files` (content by path) as a candidate."""
     previous = _find_authors_latest_candidate(
@@ -219,8 +227,55 @@ def publish_content(
         supersedes=previous[0] if previous else None,
         summary=claims.summary,
         raced=raced,
-        text_hash=_hash_task_prompt(space, task),
+        blind=blind,
+        text_hash=text_hash or _hash_task_prompt(space, task),
     )
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
     space.commit_journal()
     return written
+
+
+def publish_answer(
+    space: LocalSpace,
+    task: Task,
+    by: Agent,
+    text: str,
+    *,
+    claims: Claims,
+    key: str | None = None,
+    origin: AuthorKind = "freely",
+    text_hash: str | None = None,
+) -> Written:
+    """Publish `text` as a candidate, attached as a file if it does not fit into an entry.
+
+    Raises `invalid` (it is blank), `limit` (it is too large) or `held` (a secret is suspected).
+    """
+    data = text.encode(errors="replace")
+    if not text.strip():
+        raise WaggleError(
+            "invalid", "the answer is empty, so it was not published", "Give the answer as text."
+        )
+    require_answer_size(len(data), space.config.content_bytes_max)
+    is_attached = len(data) > INLINE_ANSWER_BYTES_MAX
+    return publish_content(
+        space,
+        task,
+        by,
+        text=None if is_attached else data.decode(),
+        files={ANSWER_FILE: data} if is_attached else {},
+        claims=claims,
+        key=key,
+        raced=origin != "freely",
+        blind=origin == "blind",
+        text_hash=text_hash,
+    )
+
+
+def require_answer_size(size: int, bytes_max: int) -> None:
+    """Raise `limit` if an answer of `size` bytes is too large to be kept whole."""
+    if size > bytes_max:
+        raise WaggleError(
+            "limit",
+            f"the answer was not published: it is larger than {format_byte_limit(bytes_max)}",
+            "Give a shorter answer.",
+        )

@@ -35,13 +35,14 @@ class AgentReport(Claims, frozen=True, kw_only=True):
     """The JSON object that an agent may write to $WAGGLE_REPORT."""
 
     question: str | None = None
+    answer: str | None = None
 
 
-def read_report(home: str) -> AgentReport:
+def read_report(home: str, bytes_max: int = agent_home.FILE_BYTES_MAX) -> AgentReport:
     """Return the report in the directory `home`; raise ValueError if it is malformed."""
-    data = agent_home.read_file_start(home, REPORT_FILE, agent_home.FILE_BYTES_MAX + 1)
-    if data is not None and len(data) > agent_home.FILE_BYTES_MAX:
-        limit = format_byte_limit(agent_home.FILE_BYTES_MAX)
+    data = agent_home.read_file_start(home, REPORT_FILE, bytes_max + 1)
+    if data is not None and len(data) > bytes_max:
+        limit = format_byte_limit(bytes_max)
         raise InputLimitError(f"it is larger than the limit of {limit}")
     try:
         return AgentReport() if data is None else decode_json(data, AgentReport)

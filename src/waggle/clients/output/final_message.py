@@ -15,6 +15,7 @@ QUESTION_MARKER = "QUESTION:"
 CHANGES_MARKER = "CHANGED THIS TIME:"
 COMMIT_MARKER = "COMMIT MESSAGE:"
 MESSAGE_CHARS_MAX = 64 * 1024
+WHOLE_MESSAGE_CHARS_MAX = 1024 * 1024
 PLAIN_LINES_MAX = 400
 """The final message of a command that prints plain text is at most its last lines."""
 ASKING_LINES_MAX = 30
@@ -22,7 +23,7 @@ ASKING_LINES_MAX = 30
 LINE_CHARS_MAX = 2000
 """Only the end of a longer line is searched for a question without a marker."""
 
-_ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
+ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
 _FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
 _QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
 _COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
@@ -72,7 +73,9 @@ class FinalMessage:
         self._reply_end = reply_end
         self._has_events = has_events
         self._lines: deque[bytes] = deque(maxlen=PLAIN_LINES_MAX)
-        self._message = ""
+        self._pieces: list[str] = []
+        self.chars = 0
+        """The length of the model's last message."""
         self._is_open = False
 
     def add_plain_output_lines(self, lines: Sequence[bytes]) -> None:
@@ -83,8 +86,19 @@ class FinalMessage:
 
     def add_message(self, text: str) -> None:
         """Keep a message of the model, or the next piece of one."""
-        before = self._message if self._is_open and self._streams_pieces else ""
-        self._message, self._is_open = (before + text)[-MESSAGE_CHARS_MAX:], True
+        if not (self._is_open and self._streams_pieces):
+            self._pieces = []
+            self.chars = 0
+        self._is_open = True
+        self._pieces.append(text)
+        self.chars += len(text)
+        if self.chars > WHOLE_MESSAGE_CHARS_MAX:
+            self._pieces = [self.model_message[-MESSAGE_CHARS_MAX:]]
+
+    @property
+    def model_message(self) -> str:
+        """The model's last message as it was written, or only its end if it is too long."""
+        return "".join(self._pieces)
 
     def close_message(self) -> None:
         """Record that the model called a tool, so its next text starts a new message."""
@@ -93,14 +107,14 @@ class FinalMessage:
     @property
     def text(self) -> str:
         """The final message, with its line breaks and without control characters."""
-        text = self._message or b"\n".join(self._lines).decode(errors="replace")
+        text = self.model_message or b"\n".join(self._lines).decode(errors="replace")
         text = re.split(self._reply_end, text, flags=re.MULTILINE)[-2:][0]
         return strip_terminal_controls(text[-MESSAGE_CHARS_MAX:])
 
 
 def strip_terminal_controls(text: str) -> str:
     """Return `text` with its line breaks, but without anything that could control a terminal."""
-    lines = _ANSI_ESCAPE.sub("", text).splitlines()
+    lines = ANSI_ESCAPE.sub("", text).splitlines()
     return "\n".join(replace_control_chars(line).rstrip() for line in lines).strip()
 
 
@@ -113,7 +127,7 @@ def drop_echoed_lines(message: str, prompt: str) -> str:
 def find_marked_question(message: str) -> str:
     """Return everything after the first `QUESTION:` that starts a line outside a code block."""
     lines = message.split("\n")
-    for index, line in _enumerate_outside_fences(lines):
+    for index, line in enumerate_outside_fences(lines):
         if marker := _QUESTION_LINE.match(line):
             first_line = line[marker.end() :].strip()
             question = "\n".join([first_line, *lines[index + 1 :]]).strip()
@@ -133,7 +147,7 @@ def contains_question(message: str, *, has_work: bool = False) -> bool:
 
     If the agent `has_work` to show, an offer to do more is a courtesy too.
     """
-    lines = [line for _, line in _enumerate_outside_fences(message.split("\n")) if line.strip()]
+    lines = [line for _, line in enumerate_outside_fences(message.split("\n")) if line.strip()]
     for line in lines[-ASKING_LINES_MAX:]:
         if _NOT_PROSE.match(line):
             continue
@@ -168,7 +182,7 @@ def find_commit_message(message: str) -> str:
     if not starts:
         return ""
     start = starts[-1]
-    is_fenced = start not in dict(_enumerate_outside_fences(lines))
+    is_fenced = start not in dict(enumerate_outside_fences(lines))
     first_line = _COMMIT_LINE.sub("", lines[start], count=1).strip()
     block = "\n".join([first_line, *lines[start + 1 :]]).strip().split("\n")
     if not is_fenced and _FENCE.match(block[0]):
@@ -187,7 +201,7 @@ def _is_sign_off(paragraph: str) -> bool:
     return paragraph.lower().startswith("let me know") or bool(is_polite and "?" in paragraph)
 
 
-def _enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
+def enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
     """Yield the lines that are not in a fenced code block, with their indexes."""
     is_inside = False
     for index, line in enumerate(lines):

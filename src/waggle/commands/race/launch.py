@@ -13,7 +13,7 @@ from collections.abc import Collection
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.races import orchestration, race_status, stop_requests
+from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
@@ -120,11 +120,16 @@ def run_race(
             environment.hidden_tests,
         )
         race.only_slots = only
+        if request.judge:
+            race.judge = run_planning.anchor_command_paths(
+                request.judge, context.repository, task.body.base or "", context.cwd
+            )
         return race, orchestration.execute_race(race, context.run_async)
 
 
 def run_race_slots(context: Context, task: Task, slots: Collection[int]) -> None:
     """Execute the runs in `slots` with the options that the task's race was started with."""
+    task = run_planning.apply_local_terms(context.space, task)
     request = merge_saved_request(context, task, RaceRequest())
     config = resolve_race_config(context, request)
     environment = build_race_environment(context, config, request, task.id)

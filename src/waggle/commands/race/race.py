@@ -84,7 +84,8 @@ def _conclude_race(
     winner = outcome.winner
     if winner is not None:
         last_shown.record_leader(context, task.id, winner.id)
-    elif not any(run.is_pending for run in finished_runs):
+    awaits_apply = winner is not None and not task.body.wants_answer
+    if not awaits_apply and not any(run.is_pending for run in finished_runs):
         release = build_claim_release(context, task.id)
         if release:
             context.space.append(Draft(body=release), context.agent)
@@ -104,11 +105,11 @@ def _conclude_race(
         tied=bool(outcome.equals),
         brought=race.distinguishing_tests,
         untested=describe_untested_parts(context.space, task.id, task.body.base)
-        if task.body.base
+        if task.body.base and not task.body.wants_answer
         else [],
         changes=_describe_change_sizes(context, outcome),
         questions=questions,
-        pending_slow_tests=race.settings.slow_commands,
+        pending_slow_tests=() if task.body.wants_answer else race.settings.slow_commands,
         choice=choice,
         finding=outcome.finding,
         passed=winner is not None
@@ -186,7 +187,8 @@ def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
 def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     """Run several agents on one task and rank their changes.
 
-    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best.
+    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. With
+    --answer, they answer in text and then vote on the answers.
     """
     if request.list_agents:
         return _list_clients()
@@ -207,7 +209,8 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)
     commands = (*task.body.tests, *config.settings.slow_commands)
-    announce_unrun_checks(context, commands, task.body.setup or config.settings.setup)
+    if not task.body.wants_answer:
+        announce_unrun_checks(context, commands, task.body.setup or config.settings.setup)
     try:
         running_race, touched = run_race(context, task, request, environment)
     except WaggleError as error:
@@ -285,6 +288,8 @@ def _ask_tiebreak_questions(
     If this is interrupted, the race's result still stands.
     """
     questions: list[QuestionShape] = []
+    if task.body.wants_answer:  # the race has held the vote
+        return questions
     try:
         try:
             if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:

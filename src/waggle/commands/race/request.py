@@ -37,11 +37,12 @@ from waggle.commands.sandbox_options import (
 from waggle.commands.tasks import add, edit
 from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
-from waggle.ranking.rules import DEFAULT_RULE
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.space import Draft
 from waggle.state.runs import list_runs
+from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
+from waggle.state.voters import get_task_rule
 from waggle.testrunner import baselines
 from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
@@ -111,12 +112,16 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = CHAIN_BYTES_MAX
     judge: Annotated[
         str | None,
-        opt("let an agent settle ties and disagreements (a client or a command line)", "CMD"),
+        opt(
+            "a client or command line that settles ties and disagreements, or votes on answers",
+            "CMD",
+        ),
     ] = None
     land: Annotated[
         bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
     ] = False
     list_agents: Annotated[bool, opt("list the known clients and exit")] = False
+    answer: add.AnswerOpt = False
 
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
@@ -138,15 +143,21 @@ def create_race(context: Context, request: RaceRequest) -> Task:
             "Omit one of them. To change a task's prompt, use `waggle task edit`.",
         )
     if request.task:
-        task = run_planning.require_raceable_task(context.space, context.resolve_task(request.task))
+        task = context.resolve_task(request.task)
+        # Even an invited worker can add a task from an issue.
+        is_issue = is_forge_task(context.space.refresh_view(), task.id)
+        task = run_planning.require_raceable_task(context.space, task, allow_trusted=not is_issue)
         leaderboard.require_base_commit(context.space, task)
         return _plan_runs_on_existing_task(context, task, request)
+    if request.answer:
+        _refuse_change_options(request)
     prompt = context.expand_file_argument(request.prompt or "")
     add.require_task_text("", prompt)
     title = prompt.strip().splitlines()[0].strip()[:200]
     full_prompt = "" if title == prompt else prompt
     task_request = add.TaskAddRequest(
         title=title,
+        answer=request.answer,
         prompt=prompts.truncate_for_entry(full_prompt),
         base=request.base,
         rule=request.rule,
@@ -160,6 +171,8 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     body = _fill_in_project_commands(context, body)
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
+    if body.base is None and body.wants_answer:
+        body = msgspec.structs.replace(body, base=commits.create_empty_commit(context.repository))
     if body.base is None:
         commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body.base, request)
@@ -176,8 +189,21 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     return task
 
 
+def _refuse_change_options(request: RaceRequest) -> None:
+    add.refuse_change_options(
+        test=request.test,
+        hidden_test=request.exam,
+        work=request.work,
+        protect=request.protect,
+        results=request.results,
+        land=request.land,
+    )
+
+
 def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
     """Return `body` with the project's tests and setup where it has none of its own."""
+    if body.wants_answer:
+        return body
     options = TestOptions(tests=body.tests, setup=body.setup)
     settings = resolve_test_config(context, options, detect_in=context.subdirectory).settings
     return msgspec.structs.replace(body, tests=settings.commands, setup=settings.setup)
@@ -188,9 +214,19 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
 
     If the request is rejected, nothing is appended.
     """
+    if task.body.wants_answer:
+        _refuse_change_options(request)
+    elif request.answer:
+        raise WaggleError(
+            "usage",
+            f"task {shorten_id(task.id)} asks for a change, not an answer; nothing was started",
+            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`.",
+        )
     merged_body = _merge_task_options(context, task, request)
     agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
     old_work_paths = read_allowed_and_denied_globs(context.space.refresh_view(), task)
+    if request.work or request.protect:
+        edit.require_own_globs(context, task)
     if merged_body != task.body or request.work or request.protect:
         task = msgspec.structs.replace(task, body=merged_body)
         body = edit.build_work_and_protect_entry(
@@ -224,7 +260,7 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
     if body.base and not request.base:
         values["base"] = body.base
     for name, value in values.items():
-        current = getattr(body, name) or (DEFAULT_RULE if name == "rule" else None)
+        current = getattr(body, name) or (get_task_rule(body) if name == "rule" else None)
         if value and current and value != current:
             option = "test" if name == "tests" else name
             current_text = "; ".join(current) if isinstance(current, tuple) else current
@@ -362,7 +398,7 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
         task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
     # A trusted device's task has local runs if one of its candidates was sent back to an agent.
     was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
-    run_planning.require_raceable_task(context.space, task, allow_trusted=was_raced)
+    task = run_planning.require_raceable_task(context.space, task, allow_trusted=was_raced)
     with race_status.lock_race(
         context.space, task.id
     ):  # Do not plan runs while the race is running.

@@ -56,19 +56,20 @@ from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 
 
-def build_work_and_protect_entry(
-    context: Context, task: Task, current: WorkPaths, *, work: Sequence[str], protect: Sequence[str]
-) -> TaskBound:
-    """Return an entry that updates a task's `--work` and `--protect` globs, keeping unset ones.
-
-    Raises `not_allowed` for another device's task.
-    """
+def require_own_globs(context: Context, task: Task) -> None:
+    """Raise `not_allowed` unless this device can set `--work` and `--protect` for `task`."""
     if not context.is_task_from_this_device(task):
         raise WaggleError(
             "not_allowed",
             "this task was added on another device, which runs its tests; nothing was changed",
             "Set --work and --protect on that device, or add your own task with `waggle task add`.",
         )
+
+
+def build_work_and_protect_entry(
+    context: Context, task: Task, current: WorkPaths, *, work: Sequence[str], protect: Sequence[str]
+) -> TaskBound:
+    """Return an entry that updates a task's `--work` and `--protect` globs, keeping unset ones."""
     return TaskBound(
         task=task.id,
         work=context.make_globs_root_relative(tuple(work)) or current.opened,
@@ -271,6 +272,7 @@ def _build_setting_entries(
     entries: list[TaskBound | TargetMove] = []
     if request.work or request.protect or request.no_globs:
         resolved_task = context.resolve_task(task)
+        require_own_globs(context, resolved_task)
         current_bounds = (
             WorkPaths()
             if request.no_globs

@@ -8,6 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs.answer_states import record_answer_states
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.agents.runs.text_versions import hash_text
 from waggle.commands.context import Context
@@ -43,6 +44,7 @@ def keep_results(context: Context, task: Task, edit: TaskEdit, prompt: str = "")
 
 def refresh_task_states(context: Context, *tasks: str) -> None:
     """Refresh the queue of `tasks`, and reopen or close the tasks that it treats differently."""
+    record_answer_states(context.space)
     if snapshot := refresh_snapshot(context, *tasks):
         from waggle.workqueue.scheduling import task_states  # slow to load
 

@@ -43,11 +43,11 @@ from waggle.utils.local_time import find_next_time, list_instants
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import target
+from waggle.workqueue.integration.model import LEASE_S
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.workers.shutdown import Shutdown
-from waggle.workqueue.workers.task_runner import LEASE_S
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name

@@ -14,7 +14,7 @@ from sys import intern
 import msgspec
 
 from waggle.agents import command_lines
-from waggle.agents.runs.task_text import find_outdated_candidates
+from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
 from waggle.ranking import candidates, rulings
 from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
@@ -31,6 +31,7 @@ from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count
 from waggle.view.pools import filter_enrolled, is_enrolled
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.answer_tasks import apply_answer_outcome, apply_chosen_answers
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.effect_holds import hold_effect_tasks
 from waggle.workqueue.integration.forge_state import (
@@ -102,8 +103,10 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
     db, now_ms = space.refresh_view(), space.runtime.now_ms()
     trusted = get_trusted_replicas(db, space.replica)
     listed = task_lists.list_tasks(db, -1, removed=True)
-    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests))
-    queued_candidates |= _mark_outdated_candidates(space, listed, queued_candidates)
+    reader = AnswerReader(space)
+    answers = {task.id: reader.read_decision(task) for task in listed if task.body.wants_answer}
+    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests), answers)
+    queued_candidates |= _mark_outdated_candidates(db, reader, listed, queued_candidates)
     records = _load_forge_records(db, trusted)
     planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
     revised = _map_revisions_to_originals(planned, records, queued_candidates)
@@ -122,7 +125,7 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         if not check.exit and check.ran is not None:
             test_counts.setdefault(tree, {})[replica] = check.ran
     invited = filter_enrolled(db, {check.replica for check in checks} - {space.replica})
-    attempts = _load_attempts(db, trusted, planned, queued_candidates, records)
+    attempts = _load_attempts(db, trusted, planned, queued_candidates, records, answers)
     tasks = _load_tasks(
         db,
         listed,
@@ -131,20 +134,13 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
+    tasks = apply_issue_links(apply_chosen_answers(tasks, answers), records)
     return QueueState(
-        tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
+        tasks=hold_effect_tasks(space, tasks),
+        answers=answers,
         candidates=queued_candidates,
         attempts=attempts,
-        holders={
-            task: ClaimHolder(
-                task_claims[0].by,
-                task_claims[0].ends_ms,
-                timestamp_to_millis(task_claims[0].at),
-                len(task_claims) > 1,
-            )
-            for task, task_claims in claims.group_active_claims_by_task(db, now_ms).items()
-            if not is_effect_writer(task_claims[0].by)
-        },
+        holders=_load_holders(db, now_ms),
         passing=frozenset(passed_on),
         failing=frozenset(item.tree for item in checks if item.exit),
         passed_on=passed_on,
@@ -159,6 +155,22 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(db),
     )
+
+
+def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]:
+    return {
+        task: ClaimHolder(
+            active[0].by,
+            active[0].ends_ms,
+            timestamp_to_millis(active[0].at),
+            is_joined=len(active) > 1,
+            worker_claims={
+                claim.id: claim.by for claim in active if f"/{WORKER_NAME_PREFIX}" in claim.by
+            },
+        )
+        for task, active in claims.group_active_claims_by_task(db, now_ms).items()
+        if not is_effect_writer(active[0].by)
+    }
 
 
 def _list_flaky_tests(
@@ -188,10 +200,10 @@ def _get_pause_reason(db: sqlite3.Connection) -> str | None:
 
 
 def _load_candidates(
-    db: sqlite3.Connection, trusted: Collection[str], digest: str
+    db: sqlite3.Connection, trusted: Collection[str], digest: str, questions: Collection[str]
 ) -> dict[str, QueuedCandidate]:
-    """Load the landable candidates."""
-    landable = candidates.list_landable(db, trusted)
+    """Load the landable candidates. An older worker's change for one of `questions` is none."""
+    landable = [row for row in candidates.list_landable(db, trusted) if row.task not in questions]
     chosen, blamed = (
         branch.read_race_winners(db, trusted),
         branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
@@ -238,17 +250,23 @@ def _load_candidates(
 
 
 def _mark_outdated_candidates(
-    space: LocalSpace, listed: Sequence[Task], queued_candidates: Mapping[str, QueuedCandidate]
+    db: sqlite3.Connection,
+    reader: AnswerReader,
+    listed: Sequence[Task],
+    queued_candidates: Mapping[str, QueuedCandidate],
 ) -> dict[str, QueuedCandidate]:
     """Return those of `queued_candidates` that are out of date, marked as such."""
-    db = space.refresh_view()
-    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note"))}
+    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note", "depends"))}
+    questions = {task.id for task in listed if task.body.wants_answer}
+    edited.update(task.id for task in listed if not questions.isdisjoint(task.body.depends))
     edited.update(steering.list_steered_tasks(db))
     return {
         candidate: msgspec.structs.replace(queued_candidates[candidate], outdated_text=text_hash)
         for task in listed
         if task.id in edited
-        for candidate, text_hash in find_outdated_candidates(space, task).items()
+        for candidate, text_hash in reader.read_text_version(task)
+        .find_outdated_candidates()
+        .items()
         if candidate in queued_candidates
     }
 
@@ -275,13 +293,7 @@ class _OperatorDecisions:
 
     def find_rejection_reason(self, candidate: LandableCandidate) -> str:
         """Return the operator's reason for rejecting `candidate`, or all candidates of its task."""
-        rejection = rulings.get_rejections(self._db, candidate.task).get(candidate.id)
-        blanket = (
-            ruling
-            for ruling in self._rulings_by_task.get(candidate.task, ())
-            if not ruling.candidate
-        )
-        ruling = rejection or next(blanket, None)
+        ruling = rulings.find_rejection(self._db, candidate.task, candidate.id)
         return ruling.reason if ruling else ""
 
     def get_decision_times(self, candidate: LandableCandidate) -> tuple[int, int]:
@@ -365,13 +377,15 @@ def _load_tasks(
             depends=task.body.depends,
             labels=task.body.labels,
             assignee=task.body.assignee,
+            attempts=task.body.attempts,
+            wants_answer=task.body.wants_answer,
             requires_review=task.body.review,
             parent=task.body.parent or "",
             pinned_base=(task.body.base or "") if task.body.pins_base else "",
             dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
             done_manually=task.state == "done"
             and state is not None
-            and _is_done_manually(db, state, queued_candidates),
+            and _is_done_manually(db, task, state, queued_candidates),
             edited_at=max((edit.at for edit in (title, prompt, note) if edit), default=0)
             if task.id in attempted
             else 0,
@@ -390,7 +404,10 @@ def _load_tasks(
 
 
 def _is_done_manually(
-    db: sqlite3.Connection, state: FieldWrite, queued_candidates: Mapping[str, QueuedCandidate]
+    db: sqlite3.Connection,
+    task: Task,
+    state: FieldWrite,
+    queued_candidates: Mapping[str, QueuedCandidate],
 ) -> bool:
     """Return whether a task was marked as done manually, rather than for a queue candidate.
 
@@ -398,6 +415,8 @@ def _is_done_manually(
     was applied from a race is in the user's working tree, and reaches the target from there.
     """
     _, candidate_id = msgspec.json.decode(state.value)
+    if task.body.wants_answer and candidate_id:
+        return False  # it is done only while it has a chosen answer
     candidate, is_by_worker = (
         queued_candidates.get(candidate_id),
         f"/{WORKER_NAME_PREFIX}" in state.by,
@@ -417,6 +436,7 @@ def _load_attempts(
     planned: Sequence[PlannedRun],
     queued_candidates: Mapping[str, QueuedCandidate],
     records: ForgeRecords,
+    answers: Mapping[str, AnswerDecision],
 ) -> tuple[Attempt, ...]:
     checkpoints = {
         (task, get_writer_replica(checkpoint.writer), checkpoint.run): checkpoint
@@ -465,6 +485,8 @@ def _load_attempts(
                 shared_commit=revision.start if revision else None,
             )
         )
+        if run.candidate and run.task in answers and outcome == "spent":
+            attempts[-1] = apply_answer_outcome(db, attempts[-1], run.candidate, answers[run.task])
     return tuple(attempts)
 
 

@@ -23,6 +23,8 @@ from waggle.utils.ids import get_writer_name
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
 """The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
+LEASE_S = 900
+"""How long a worker keeps a task without renewing its claim."""
 GATE_VERSION = 3
 """The version of the rules for accepting a tree. Test results of other versions are ignored."""
 NEWER_GATE = "it needs a newer version of waggle"
@@ -237,6 +239,10 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
         """Whether it has no outcome, so that another agent can continue from its checkpoint."""
         return self.outcome in {"paused", "running"}
 
+    def is_for(self, task: QueuedTask, based_on: frozenset[str]) -> bool:
+        """Return whether it began with the text of `task` and these results of its dependencies."""
+        return self.at > task.edited_at and self.based_on == based_on
+
 
 class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The agent, base and instructions for an attempt that is about to start."""
@@ -256,6 +262,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     rebases: str | None = None
     is_race: bool = False
     """Whether other agents attempt the same task, so that a winner must be chosen."""
+    is_independent: bool = False
+    """Whether it is one attempt of a round, and so gets nothing of the others."""
     joins_agent: str = ""
     """The agent that is already running on the task, if this attempt joins it."""
     held_for: tuple[str, ...] = ()
@@ -293,6 +301,8 @@ class ClaimHolder(Struct, frozen=True):
     since_ms: int = 0
     is_joined: bool = False
     """Whether someone else has claimed it too."""
+    worker_claims: Mapping[str, str] = {}
+    """The writer of each claim in force that is a worker's, by its id, earliest first."""
 
     @property
     def is_worker(self) -> bool:

@@ -144,6 +144,35 @@ class AttemptPlanner:
             extra_prompt=extra_prompt,
         )
 
+    def plan_independent_attempt(
+        self,
+        snapshot: Snapshot,
+        scheduled: ScheduledTask,
+        start: StartPoint,
+        available: Sequence[str],
+        busy: Collection[str],
+    ) -> AttemptPlan:
+        """Plan one attempt of a round. Its agent continues only its own earlier work."""
+        queue_state = snapshot.queue
+        agent = self._choose_agent(queue_state.tasks[scheduled.task], (), available, busy)
+        identity = (scheduled.task, self._space.replica, command_lines.abbreviate_home(agent))
+        own = tuple(
+            item
+            for item in queue_state.attempts
+            if (item.task, item.replica, item.command) == identity
+        )
+        produced = filter(None, (attempt.candidate for attempt in own))
+        candidates = {item: queue_state.candidates[item] for item in produced}
+        blind = replace(snapshot, queue=replace(queue_state, attempts=own, candidates=candidates))
+        plan = self.plan_attempt(blind, scheduled, start, [agent])
+        # What the operator has told one agent is part of the task.
+        others = (
+            item for item in queue_state.attempts if item.task == plan.task and item not in own
+        )
+        replies = format_answers(item.question for item in others if item.question)
+        extra_prompt = plan.extra_prompt if plan.answered else replies + plan.extra_prompt
+        return replace(plan, is_race=True, is_independent=True, extra_prompt=extra_prompt)
+
     def _describe_outdated(self, old: QueuedCandidate) -> str:
         """Return the part of a prompt that asks to fit `old` to the task's new text."""
         change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
@@ -212,22 +241,12 @@ class AttemptPlanner:
         available: Sequence[str],
         busy: Collection[str],
     ) -> str:
-        """Choose the task's assignee, or else the first of the least busy agents.
+        """Choose the first of the least busy agents.
 
         Clients that already failed at this task are skipped as long as another one is available.
         """
-        assignee = task.assignee
-        assigned = [
-            item
-            for item in available
-            if assignee and command_lines.resolve_logged_spec(item).name == assignee
-        ]
         failed = {item.vendor for item in tried}
-        choices = (
-            assigned
-            or [item for item in available if get_vendor(item) not in failed]
-            or [*available]
-        )
+        choices = [item for item in available if get_vendor(item) not in failed] or [*available]
         return min(self._order_agents(task, choices), key=list(busy).count)
 
     def _order_agents(self, task: QueuedTask, agents: Sequence[str]) -> Sequence[str]:

@@ -45,7 +45,7 @@ def log_waiting_tasks(
         if scheduled.state != "ready":
             state = _describe_state(scheduled)
         elif task not in own_tasks:
-            state = "is skipped: it is untrusted, lacks a requested label or is over its budget"
+            state = "is skipped: it is untrusted or assigned, lacks a label or is over its budget"
         elif scheduled.ready_ms > now_ms:
             state = f"waits until {format_local_time(scheduled.ready_ms)}: {scheduled.reason}"
         elif task not in startable:

@@ -26,6 +26,7 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+from waggle.workqueue.scheduling.rounds import Round, find_open_round
 
 ATTEMPTS_MAX = 3
 """A task fails after this many failed attempts. Editing the task resets the count."""
@@ -38,12 +39,6 @@ KILLS_PER_FAILURE = 3
 """This many attempts that were killed at the same checkpoint count as one failed attempt."""
 RETRY_DELAYS_MS = (60_000, 300_000, 1_800_000)
 """The delay before a retry after a task's first, second and each later failure."""
-VENDOR_BACKOFF_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
-"""Increasing delays for a client whose runs keep ending immediately without changes."""
-VENDOR_BACKOFF_MS_MIN = 30_000
-"""The shortest delay, for a client whose limit should already have ended."""
-EARLY_EXITS_MAX = 2
-"""After this many such runs in a row, the client is assumed to be at a usage limit."""
 JOIN_DELAY_MS = 120_000
 """No agent joins an attempt before this much time, so that quick tasks are not paid for twice."""
 REBASE_DELAY_MS = 60_000
@@ -85,6 +80,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """Whether its next attempt revises `candidate` in response to feedback."""
     shares_target_failure: bool = False
     """Whether it has failed only as the target does, and so is retried once that changes."""
+    round: Round | None = None
+    """Its independent attempts, until one of their results is chosen."""
 
     @property
     def is_retry(self) -> bool:
@@ -217,7 +214,7 @@ def map_exclusions_to_claimed_tasks(queue_state: QueueState, branch: Branch) -> 
     return {reason: task for _, task, reason in sorted(claimed, reverse=True)}
 
 
-def _compute_task_state(
+def _compute_task_state(  # noqa: PLR0911 - one return for each rule
     queue_state: QueueState,
     branch: Branch,
     task: QueuedTask,
@@ -248,7 +245,33 @@ def _compute_task_state(
         reason = f"{task.closed_pulls} pull requests were closed without being merged"
         return ScheduledTask(task=task.id, state="failed", reason=reason)
     attempts = [attempt for attempt in attempts if not attempt.revises]
+    based_on = get_dependency_candidates(branch, task)
+    if current := find_open_round(queue_state, task, attempts, candidate_ids, based_on, now_ms):
+        return _compute_round_state(queue_state, task, current, attempts, now_ms)
     return _compute_unblocked_task_state(queue_state, branch, task, attempts, candidate_ids, now_ms)
+
+
+def _compute_round_state(
+    queue_state: QueueState,
+    task: QueuedTask,
+    current: Round,
+    attempts: Sequence[Attempt],
+    now_ms: int,
+) -> ScheduledTask:
+    """Return the state of `task` while its round is open."""
+    ready = ScheduledTask(
+        task=task.id, state="ready", reason=current.describe_progress(), round=current
+    )
+    holder = queue_state.holders.get(task.id)
+    if holder and not holder.is_worker and holder.blocks_workers(task, now_ms):
+        return replace(ready, state="running", reason=holder.writer)
+    if current.missing and (question := _find_open_question(task, attempts)):
+        return replace(ready, state="needs_input", reason=question)
+    if current.claims and not current.has_free_place:
+        return replace(ready, state="running", reason=next(iter(current.claims.values())))
+    if current.hold:
+        return replace(ready, state="waiting", reason=current.hold)
+    return ready
 
 
 def _compute_unblocked_task_state(
@@ -261,11 +284,7 @@ def _compute_unblocked_task_state(
 ) -> ScheduledTask:
     """Return the state of an unfinished task that waits for no other, judged by its attempts."""
     dependency_candidates = get_dependency_candidates(branch, task)
-    relevant = [
-        item
-        for item in attempts
-        if item.at > task.edited_at and item.based_on == dependency_candidates
-    ]
+    relevant = [item for item in attempts if item.is_for(task, dependency_candidates)]
     failed = [item for item in relevant if item.outcome == "spent"]
     conflicts = sum(
         item in branch.excluded and queue_state.candidates[item].at > task.edited_at
@@ -397,7 +416,7 @@ def _find_open_question(task: QueuedTask, attempts: Iterable[Attempt]) -> str:
 
 def get_dependency_candidates(branch: Branch, task: QueuedTask) -> frozenset[str]:
     """Return the candidates that currently represent the task's dependencies."""
-    return frozenset(
+    return task.given_answers.union(
         branch.candidate_by_task[dependency]
         for dependency in task.depends
         if branch.candidate_by_task.get(dependency)
@@ -499,6 +518,8 @@ def _may_join(
     )
     if scheduled.state != "running" or holder is None or holder.is_joined or running is None:
         return False
+    if scheduled.round or queue_state.tasks[scheduled.task].wants_answer:
+        return False  # the task says how many agents attempt it
     if (
         queue_state.tasks[scheduled.task].assignee
         or queue_state.tasks[scheduled.task].is_stopped
@@ -559,35 +580,3 @@ def has_started_since_claim(queue_state: QueueState, task: str, claims: Mapping[
         for attempt in queue_state.attempts
         if attempt.replica in claims
     )
-
-
-def get_vendor_backoffs(attempts: Iterable[Attempt], replica: str, now_ms: int) -> dict[str, int]:
-    """Return the vendors that are backing off on this device, with the time each backoff ends.
-
-    A client that reports when its limit ends waits until then. One whose runs end immediately
-    without changes twice in a row is assumed to be at a limit whose message waggle does not
-    recognize.
-    """
-    backoffs: dict[str, int] = {}
-    early_exits: Counter[str] = Counter()
-    local_attempts = [
-        attempt
-        for attempt in attempts
-        if attempt.replica == replica and attempt.outcome != "running"
-    ]
-    for attempt in sorted(local_attempts, key=lambda attempt: attempt.ended_ms):
-        if attempt.outcome == "paused":
-            if attempt.at_limit:
-                # A run that gives no time must not shorten the backoff of one that did.
-                until_ms = attempt.until_ms or max(
-                    backoffs.get(attempt.vendor, 0), attempt.ended_ms + VENDOR_BACKOFF_MS[0]
-                )
-                backoffs[attempt.vendor] = max(until_ms, attempt.ended_ms + VENDOR_BACKOFF_MS_MIN)
-            continue  # otherwise its worker stopped it, which says nothing about the client
-        early_exits[attempt.vendor] = early_exits[attempt.vendor] + 1 if attempt.ended_early else 0
-        if early_exits[attempt.vendor] >= EARLY_EXITS_MAX:
-            step = min(early_exits[attempt.vendor] - EARLY_EXITS_MAX, len(VENDOR_BACKOFF_MS) - 1)
-            backoffs[attempt.vendor] = attempt.ended_ms + VENDOR_BACKOFF_MS[step]
-        else:
-            backoffs.pop(attempt.vendor, None)
-    return {vendor: until for vendor, until in backoffs.items() if until > now_ms}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import cast
 
+from waggle.agents.runs.answer_states import record_answer_states
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.fields import WORKER_NAME_PREFIX
@@ -14,11 +15,12 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
-    """Mark the tasks with a candidate from this device as done, or as open again.
+    """Mark the tasks with an answer or a candidate from this device as done, or as open again.
 
     Return whether anything was written.
     """
-    db, local_prefix, changed = space.refresh_view(), f"{space.replica}/", False
+    changed = record_answer_states(space)
+    db, local_prefix = space.refresh_view(), f"{space.replica}/"
     candidates = snapshot.queue.candidates
     own_tasks = {
         candidate.task

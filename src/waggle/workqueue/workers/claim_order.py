@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import takewhile
 
 from msgspec import Struct
 
 from waggle.space import LocalSpace
 from waggle.state import claims
 from waggle.utils.ids import get_writer_replica
-from waggle.workqueue.integration.model import ClaimHolder, QueuedTask
+from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
+from waggle.workqueue.scheduling.rounds import Round
 from waggle.workqueue.scheduling.scheduler import has_started_since_claim
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.workers.task_runner import LEASE_S
 
 RIVAL_WAIT_MS = 20_000
 """How long the first claimant of a task waits for later ones to withdraw."""
@@ -42,6 +43,16 @@ class ClaimOrder(Struct, frozen=True):
     def count_claims(self, task: str) -> int:
         """Return the number of claims in force on a task."""
         return len(claims.list_active_claims(self.space.refresh_view(), task, self.now_ms()))
+
+    def has_place(self, current: Round, claim: str = "") -> bool:
+        """Return whether `claim`, or else a new one, is among the first for the free places.
+
+        The workers of one device take turns, because they share its runs and may share agents.
+        """
+        earlier = takewhile(lambda other: other != claim, current.claims)
+        writers = [current.claims[other] for other in earlier]
+        devices = {get_writer_replica(writer) for writer in writers if writer != self.writer}
+        return len(writers) < current.missing and self.space.replica not in devices
 
     def decide_turn(self, task: str, waited_ms: int) -> Turn:
         """Return what this worker does about its claim, given those of the other workers."""

@@ -66,6 +66,12 @@ class RunningAttempts:
         """Return the tasks of all attempts."""
         return {attempt.plan.task for attempt in self}
 
+    def list_plans(self, task: str) -> dict[str, AttemptPlan]:
+        """Return the plans of the attempts at `task`, by their claims."""
+        return {
+            claim: item.plan for claim, item in self._by_claim.items() if item.plan.task == task
+        }
+
     def list_working(self) -> list[RunningAttempt]:
         """Return the attempts that occupy an agent. The others are being judged or wait for it."""
         return [attempt for attempt in self if attempt.progress.working]
@@ -134,7 +140,7 @@ class RunningAttempts:
                 elif plans[0].agent:
                     await attempts.run_attempt(plans[0], progress)
                 else:
-                    await attempts.choose_candidate(task)
+                    await attempts.choose_result(plans[0])
             self._errors.pop(task, None)
         except Exception as cause:  # noqa: BLE001 - reported, and raised if it repeats
             await self._record_error(task, to_waggle_error(cause))
@@ -177,10 +183,15 @@ def explain_obsolete_attempt(
     candidate = snapshot.queue.candidates.get(scheduled.candidate or "")
     # A blamed candidate may be back only to be retested, so its rebase continues.
     is_finished = candidate is not None and (candidate.id != plan.rebases or candidate.approved)
+    if plan.is_independent:  # only a person's decision ends it early
+        is_finished = candidate is not None and candidate.approved
     if is_finished and candidate and candidate.author not in authors:
         is_local = candidate.author.startswith(f"{replica}/")
         return f"the task was finished {'by another agent' if is_local else 'on another device'}"
     task = snapshot.queue.tasks[plan.task]
     if get_dependency_candidates(snapshot.review_branch, task) != {*plan.based_on}:
-        return "a change that it was based on is no longer on the branch"
+        reason = "a change that it was based on is no longer on the branch"
+        if any(dependency in snapshot.queue.answers for dependency in task.depends):
+            reason = "the result of a task that it depends on has changed"
+        return reason
     return ""

@@ -7,7 +7,9 @@ from collections.abc import Callable, Collection
 
 from msgspec import Struct
 
+from waggle.agents import command_lines
 from waggle.space import LocalSpace
+from waggle.state.assignees import find_start_obstacle
 from waggle.state.runs import list_race_tasks
 from waggle.utils.text import format_count, format_local_time
 from waggle.view.pools import is_enrolled
@@ -15,8 +17,9 @@ from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_en
 from waggle.workqueue.integration.loader import get_vendor
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
-from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_vendor_backoffs
+from waggle.workqueue.scheduling.rounds import Round
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 DISK_BYTES_MIN = 10**9
@@ -39,6 +42,8 @@ class StartConditions(Struct, frozen=True):
     """The tasks that count towards the worker's `max_tasks`."""
     unjudged: Collection[str] = ()
     """The tasks whose finished work the worker could not judge."""
+    has_baseline: bool = True
+    """Whether the target has been tested, without which only answers can be worked on."""
 
     def explain_start_blocked(self, snapshot: Snapshot) -> str:
         """Return why no agent may start now, or "" if they may."""
@@ -77,15 +82,15 @@ class StartConditions(Struct, frozen=True):
         )
 
     def may_take_task(self, task: QueuedTask) -> bool:
-        """Return whether a task is trusted, has the requested labels and is within the limits."""
-        if not self.options.agents:  # it only runs effects
-            return False
+        """Return whether a task is trusted, is meant for this worker and is within the limits."""
         if self.has_taken_enough() and task.id not in self.taken:
             return False
         if (
             task.id in self.unjudged
             or not task.is_trusted
+            or not (self.has_baseline or task.wants_answer)
             or not {*self.options.labels} <= {*task.labels}
+            or not _filter_assigned_agents(task, self.options.agents)
         ):
             return False
         if task.is_from_forge and not self.allows_forge_tasks:
@@ -123,15 +128,19 @@ class StartConditions(Struct, frozen=True):
         ready = (task for task in sorted(races) if snapshot.tasks[task].state == "ready")
         return [task for task in ready if self.may_take_task(snapshot.queue.tasks[task])]
 
-    def list_delayed_retries(self, snapshot: Snapshot) -> list[ScheduledTask]:
-        """Return the tasks that this worker may retry once their delay after a failure ends."""
-        now_ms = self.now_ms()
-        return [
-            item
-            for item in snapshot.tasks.values()
-            if item.state == "ready" and item.ready_ms > now_ms and not item.candidate_to_rebase
-            if self.may_take_task(snapshot.queue.tasks[item.task])
-        ]
+    def explain_delays(self, snapshot: Snapshot) -> dict[str, str]:
+        """Return why each ready task that this worker may take cannot start until later."""
+        delays = {}
+        for item in snapshot.tasks.values():
+            task = snapshot.queue.tasks[item.task]
+            if item.state != "ready" or not self.may_take_task(task):
+                continue
+            agents = self.list_allowed_agents(task, item.round)
+            if limit := self.explain_usage_limit(snapshot.queue, agents):
+                delays[task.id] = limit
+            elif item.ready_ms > self.now_ms() and not item.candidate_to_rebase:
+                delays[task.id] = f"the next attempt is due at {format_local_time(item.ready_ms)}"
+        return delays
 
     def explain_refused_work(self, snapshot: Snapshot) -> str | None:
         """Return why ready tasks cannot start, unless the user's labels or budget are the cause."""
@@ -159,11 +168,30 @@ class StartConditions(Struct, frozen=True):
         backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
         return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
 
-    def explain_usage_limit(self, queue_state: QueueState) -> str:
-        """Return until when all clients are at a usage limit, or "" if one is available."""
-        if not self.options.agents or self.list_available_agents(queue_state):
-            return ""
+    def list_allowed_agents(self, task: QueuedTask, current: Round | None) -> list[str]:
+        """Return the agents that may attempt `task` in its `current` round, ignoring limits."""
+        finished = current.agents if current else frozenset()
+        return [
+            agent
+            for agent in _filter_assigned_agents(task, self.options.agents)
+            if (self.space.replica, command_lines.abbreviate_home(agent)) not in finished
+        ]
+
+    def explain_usage_limit(self, queue_state: QueueState, agents: Collection[str]) -> str:
+        """Return until when all of `agents` are at a usage limit, or "" if one is available."""
         backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
-        ends_ms = min(backoffs[get_vendor(agent)] for agent in self.options.agents)
+        ends_ms = min((backoffs.get(get_vendor(agent), 0) for agent in agents), default=0)
+        if not ends_ms:
+            return ""
         reason = "each is at a usage limit, or exited immediately without changes twice in a row"
         return f"no agent can start before {format_local_time(ends_ms)}: {reason}"
+
+
+def _filter_assigned_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:
+    if not task.assignee:
+        return list(agents)
+    return [
+        agent
+        for agent in agents
+        if not find_start_obstacle(command_lines.resolve_agent_spec(agent).name, task.assignee)
+    ]

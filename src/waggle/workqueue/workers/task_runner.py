@@ -18,6 +18,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.reviews.answer_vote import AnswerJury
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs import uncaptured_files
@@ -43,7 +44,7 @@ from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runner import TestEnvironment
 from waggle.utils.files import list_dir_if_present
 from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.integration.model import LEASE_S, AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
@@ -55,8 +56,6 @@ from waggle.worktree import run_dirs
 
 TASK_DIR_CHARS = 16
 """The length of the task id prefix that names the directory of its attempts."""
-LEASE_S = 900
-"""How long a worker keeps a task without renewing its claim."""
 REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
 JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
@@ -256,7 +255,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
         commit_rules = build_commit_hook_prompt_hint(self.space.repository)
         instructions = describe_pull_request(self.space, task.id, plan.agent, plan.base)
-        instructions += build_instructions(plan.agent, commands, commit_rules)
+        if not task.body.wants_answer:
+            instructions += build_instructions(plan.agent, commands, commit_rules)
         if plan.revises:
             prompt, earlier = build_revision_prompt_and_work(
                 self.space, task, run, plan.revises, plan.feedback, plan.shared_commit
@@ -298,13 +298,36 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """Run several agents on a task, and choose the best candidate once all have ended."""
         task, attempts = plans[0].task, (self.run_attempt(plan, progress) for plan in plans)
         outcomes = await asyncio.gather(*attempts, return_exceptions=True)
-        outcomes += await asyncio.gather(self.choose_candidate(task), return_exceptions=True)
+        outcomes += await asyncio.gather(self.choose_result(plans[0]), return_exceptions=True)
         errors = [error for error in outcomes if isinstance(error, BaseException)]
         errors.sort(key=lambda error: not isinstance(error, NotJudgedError))
         for error in errors[1:]:  # only one can be raised
             self.listen(Event(event="warning", task=task, message=str(error) or repr(error)))
         if errors:
             raise errors[0]
+
+    async def choose_result(self, plan: AttemptPlan) -> None:
+        """Record which answer or change represents the task of `plan`."""
+        if not find_task(self.space.refresh_view(), plan.task).body.wants_answer:
+            await self.choose_candidate(plan.task)
+            return
+        reviews, runner = self.delivery.reviews, self.delivery.tests.runner
+        jury = AnswerJury(
+            space=self.space,
+            task=plan.task,
+            judge=reviews.reviewer,
+            agents=reviews.pool,
+            by=self.by,
+            base=plan.base,
+            environments=runner.environments,
+            directory=runner.directory,
+            report=lambda event, text: self.listen(
+                Event(event=event, task=plan.task, message=text)
+            ),
+        )
+        with contextlib.ExitStack() as stack:
+            await self._hold_environment(plan.base, stack)
+            await jury.choose_answer()
 
     async def choose_candidate(self, task: str) -> None:
         """Compare the passing candidates of `task`, and record which one represents it.
@@ -387,6 +410,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
             if (
                 not is_unfinished
+                or (plan.is_independent and run.command != command)
                 or (run.base and not self.space.objects.is_object_readable(run.base))
                 or f"{local_replica}/{run.name}" in resumed
                 or rebased.get(run.slot) != plan.rebases

@@ -9,42 +9,30 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from functools import partial
-from itertools import islice
 
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
-from waggle.space import Draft
 from waggle.state import claims
-from waggle.state.targets import TargetAssign
 from waggle.testrunner.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
-from waggle.utils.text import format_local_time, shorten_id
+from waggle.utils.text import shorten_id
 from waggle.utils.waiting import wait_at_most
-from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedTask
-from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
-from waggle.workqueue.scheduling.decision_log import log_attempt_start, log_waiting_tasks
+from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.scheduler import (
-    JOIN_DELAY_MS,
-    ScheduledTask,
     are_tasks_entangled,
-    find_running_attempt,
-    list_joinable_tasks,
     list_startable_tasks,
-    map_exclusions_to_claimed_tasks,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.start_point import find_start_point
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
-from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
-from waggle.workqueue.workers.task_runner import LEASE_S, remove_task_dirs
+from waggle.workqueue.workers.task_runner import remove_task_dirs
+from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
 
@@ -65,32 +53,25 @@ class Worker:
         self.attempts = attempts
         self.wakeup = asyncio.Event()
         self.running = RunningAttempts(context, config.options, self.wakeup)
-        self.started = 0
         self.branch_tester = BranchTester(
             attempts.space, attempts.by, config.tests, context, self._notify, self.wakeup
         )
-        self.planner = AttemptPlanner(
+        planner = AttemptPlanner(
             attempts.space,
             config.tests.test_env,
             context.random_below,
             prefers_cheapest=config.options.cheapest_first,
         )
+        self._starter = TaskStarter(self, planner)
         self._checkpoints = CheckpointPusher(context)
-        self._taken: set[str] = set()
-        """The tasks that it has started and not lost to another worker."""
-        self._compared: set[tuple[str, ...]] = set()
-        """The groups of candidates whose comparison it has started."""
-        self._spread = 1
-        """The next task is chosen at random among this many, to avoid the workers it lost to."""
         self._policy_commit = onto
         """The target commit whose policy was last loaded."""
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
         self._reported_untrusted = ""
-        self._reported_retries: set[tuple[str, int]] = set()
+        self._reported_delays: set[tuple[str, str]] = set()
         self._reported_block_reason = ""
         """The last reported reason that no agents start."""
-        self._claims = ClaimOrder(attempts.space, self._writer_id, context.now_ms)
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._snapshot_space = context.open_space()
@@ -115,7 +96,7 @@ class Worker:
                 self._companion.start_round_if_due(snapshot, self.options)
                 self._effects.follow_queue(snapshot)
                 await self._start_agents(snapshot)
-                self._report_delayed_retries(snapshot)
+                self._report_delays(snapshot)
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
                 pause_s = self._companion.clamp_to_next_round(pause_s)
                 # Others may have written by the end of the pause.
@@ -139,19 +120,19 @@ class Worker:
                 self.running.stop(attempt, "the end time was reached")
         await self._cancel_running_jobs()
         self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
-        snapshot, _ = await self._sync_and_refresh()
+        snapshot, _ = await self.sync_and_refresh()
         if await self._companion.finish(snapshot, self.options):
-            snapshot, _ = await self._sync_and_refresh()
-        is_pushed = await asyncio.to_thread(self.context.sign_off) or not self.started
+            snapshot, _ = await self.sync_and_refresh()
+        is_pushed = await asyncio.to_thread(self.context.sign_off) or not self._starter.started
         await asyncio.to_thread(self._remove_finished_task_dirs, snapshot)
         await self._remove_old_environments(snapshot)
         self.running.raise_fatal_error(is_exiting=True)
         self._raise_if_forge_tasks_were_refused(snapshot)
-        conditions = self._conditions
-        has_refused = not self.started or conditions.explain_target_failure(snapshot)
+        conditions = self.conditions
+        has_refused = not self._starter.started or conditions.explain_target_failure(snapshot)
         return WorkerSummary(
             snapshot=snapshot,
-            started=self.started,
+            started=self._starter.started,
             landed=tuple(self.branch_tester.landed),
             not_landed=self.branch_tester.get_landing_refusal(snapshot),
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
@@ -232,7 +213,9 @@ class Worker:
     def _assess_branch_test_urgency(self, snapshot: Snapshot) -> Urgency:
         """Let branch tests wait for candidates that are about to arrive, to test them together."""
         now_ms = self.context.now_ms()
-        ready = list_startable_tasks(snapshot.queue, self._list_eligible_tasks(snapshot), now_ms)
+        ready = list_startable_tasks(
+            snapshot.queue, self._starter.list_eligible_tasks(snapshot), now_ms
+        )
         is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
         if is_blocking or self._waits_for_verdicts(snapshot):
             return Urgency()
@@ -255,7 +238,7 @@ class Worker:
 
     async def _refresh_and_reload_config(self) -> tuple[Snapshot, float]:
         """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
-        snapshot, pause_s = await self._sync_and_refresh()
+        snapshot, pause_s = await self.sync_and_refresh()
         while snapshot.target.commit != self._policy_commit:
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             try:
@@ -266,19 +249,20 @@ class Worker:
             if config is not None:
                 self.options, self.attempts = config.options, config.attempts
                 self.branch_tester.tests = config.tests
-                snapshot, pause_s = await self._sync_and_refresh()  # with the new test commands
+                snapshot, pause_s = await self.sync_and_refresh()  # with the new test commands
         if any(task.is_from_forge and not task.dropped for task in snapshot.queue.tasks.values()):
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
                 self._notify("warning", warning)
-        await self.branch_tester.update_baseline(snapshot)
-        untrusted = self._conditions.explain_untrusted_tasks(snapshot)
+        if self.branch_tester.tests.onto or not _has_only_questions(snapshot):
+            await self.branch_tester.update_baseline(snapshot)
+        untrusted = self.conditions.explain_untrusted_tasks(snapshot)
         if untrusted and untrusted != self._reported_untrusted:
             self._notify("warning", untrusted)
         self._reported_untrusted = untrusted
         return snapshot, pause_s
 
-    async def _sync_and_refresh(self) -> tuple[Snapshot, float]:
+    async def sync_and_refresh(self) -> tuple[Snapshot, float]:
         pause_s = await asyncio.to_thread(self.context.sync)
         snapshot = await asyncio.to_thread(self._take_snapshot)
         if mark_tasks_done_or_reopened(self.attempts.space, self.attempts.by, snapshot):
@@ -298,12 +282,12 @@ class Worker:
 
     def _has_finished_its_tasks(self, snapshot: Snapshot) -> bool:
         """Return whether a worker with `max_tasks` has no agent left to run."""
-        conditions = self._conditions
+        conditions = self.conditions
         if self.options.max_tasks is None or self.running:
             return False
         if self.options.until_ms is not None and not conditions.has_taken_enough():
             return False
-        is_pending = any(self._is_task_pending(snapshot, task) for task in snapshot.tasks)
+        is_pending = self._starter.has_pending_task(snapshot)
         return not is_pending or bool(conditions.explain_start_blocked(snapshot))
 
     def _should_exit(self, snapshot: Snapshot) -> bool:
@@ -319,10 +303,10 @@ class Worker:
         may_start = not (
             has_finished
             or self._policy_error
-            or self._conditions.is_budget_spent()
-            or self._conditions.explain_target_failure(snapshot)
+            or self.conditions.is_budget_spent()
+            or self.conditions.explain_target_failure(snapshot)
         )
-        if may_start and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
+        if may_start and self._starter.has_pending_task(snapshot):
             return False
         return self._is_branch_settled(snapshot)
 
@@ -339,216 +323,48 @@ class Worker:
             snapshot.for_review_branch().has_passing_tip if snapshot.has_passing_tip else is_refused
         )
 
-    def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
-        """Return whether this worker can still take a task, or must wait for its worker."""
-        scheduled = snapshot.tasks[task]
-        if scheduled.state == "running":
-            return snapshot.queue.holders[task].is_worker and self.options.max_tasks is None
-        has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
-        return has_work and self._conditions.may_take_task(snapshot.queue.tasks[task])
-
-    def _needs_comparison(self, snapshot: Snapshot, task: str) -> bool:
-        candidates = snapshot.queue.uncompared.get(task)
-        return candidates is not None and candidates not in self._compared
-
-    def _start_comparisons(self, snapshot: Snapshot) -> None:
-        """Compare the candidates of a race that was cut short, or of several workers."""
-        for task, candidates in snapshot.queue.uncompared.items():
-            holder = snapshot.queue.holders.get(task)
-            is_taken = (holder and holder.is_worker) or task in self.running.list_tasks()
-            is_due = not is_taken and self._is_task_pending(snapshot, task)
-            if is_due and len(self.running) <= self.options.jobs:
-                self._compared.add(candidates)
-                plan = AttemptPlan(task=task, agent="", base=snapshot.target.commit)
-                self.running.start(self.attempts, [plan], self.attempts.claim_task(task))
-
     # --- agents ----------------------------------------------------------------------------
 
     @property
-    def _conditions(self) -> StartConditions:
+    def conditions(self) -> StartConditions:
         return StartConditions(
             self.attempts.space,
             self.options,
             self.context.now_ms,
             self._policy_error,
             self.attempts.forge_guard.is_engaged,
-            self._taken,
+            self._starter.taken,
             self.running.unjudged,
+            has_baseline=bool(self.branch_tester.tests.onto),
         )
 
     def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:
         """Return whether each task should start from the last one's result, and not ahead of it."""
         must_fix_target = self.branch_tester.tests.has_unexcused_failures()
-        return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, self._taken)
+        return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, self._starter.taken)
 
-    def _has_free_slot(self, snapshot: Snapshot) -> bool:
+    def has_free_slot(self, snapshot: Snapshot) -> bool:
         waits = self._waits_for_verdicts(snapshot)
         return self.running.has_free_slot(self.options.jobs, waits_for_verdicts=waits)
 
     async def _start_agents(self, snapshot: Snapshot) -> None:
-        """Start agents while there are free job slots and ready tasks."""
-        blocked = self._conditions.explain_start_blocked(snapshot)
-        reason = blocked or self._conditions.explain_usage_limit(snapshot.queue)
-        if not blocked and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
+        """Start what is due, or report why nothing can start."""
+        blocked = self.conditions.explain_start_blocked(snapshot)
+        reason = blocked or self.conditions.explain_usage_limit(snapshot.queue, self.options.agents)
+        if not blocked and self._starter.has_pending_task(snapshot):
             reason = self._explain_closing(snapshot) or reason
             if not self._explain_closing(snapshot):
-                self._start_comparisons(snapshot)
+                snapshot = await self._starter.start_decisions(snapshot)
             postpone_sleep()  # work continues after a usage limit or another worker's task
-        blocker = reason or ("" if self._has_free_slot(snapshot) else "all job slots are in use")
-        log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self._conditions.may_take_task)
+        blocker = reason or ("" if self.has_free_slot(snapshot) else "all job slots are in use")
+        log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self.conditions.may_take_task)
         if reason != self._reported_block_reason:
             self._reported_block_reason = reason
             self._notify("warning" if reason else "going_on", reason or "agents can start again")
             self.wakeup.set()  # a test of the branch may be waiting for those agents
         if reason:
             return
-        joined = [attempt for attempt in self.running.list_working() if attempt.plan.joins_agent]
-        if not self._has_free_slot(snapshot) and not joined:
-            return
-        tried: set[str] = set()
-        while self._conditions.list_available_agents(snapshot.queue) and (
-            scheduled := self._find_next_task(snapshot, tried)
-        ):
-            if not self._has_free_slot(snapshot):
-                if joined and not any(attempt.stopped for attempt in self.running):
-                    self.running.stop(joined[-1], "another task needs the agent")
-                return
-            tried.add(scheduled.task)
-            snapshot = await self._claim_and_start(snapshot.queue.tasks[scheduled.task], scheduled)
-        await self._join_running_tasks(snapshot, self._list_eligible_tasks(snapshot))
-
-    def _list_eligible_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
-        """Return the ready and running tasks that this worker is allowed to take."""
-        return {
-            task: scheduled
-            for task, scheduled in snapshot.tasks.items()
-            if scheduled.state in {"ready", "running"}
-            and self._conditions.may_take_task(snapshot.queue.tasks[task])
-        }
-
-    def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
-        """Return one of the first tasks in written order that has a tested commit to start from."""
-        ready = list_startable_tasks(
-            snapshot.queue, self._list_eligible_tasks(snapshot), self.context.now_ms()
-        )
-        skipped = tried | self.running.list_tasks()
-        fresh = (task for task in ready if task.task not in skipped)
-        first = list(islice(filter(partial(find_start_point, snapshot), fresh), self._spread))
-        priorities = [snapshot.queue.tasks[task.task].priority for task in first]
-        choices = first[: priorities.count(min(priorities, default=0))]
-        return self.planner.choose_random_element(choices) if choices else None
-
-    async def _join_running_tasks(
-        self, snapshot: Snapshot, states: dict[str, ScheduledTask]
-    ) -> None:
-        """Start idle agents on tasks that other agents are already working on."""
-        queue_state, soon_ms = snapshot.queue, self.context.now_ms() + JOIN_DELAY_MS
-        if (
-            not self.options.joins
-            or self.options.race > 1
-            or list_startable_tasks(queue_state, states, soon_ms)
-        ):
-            return
-        while len(self.running) < self.options.jobs and self._conditions.list_available_agents(
-            queue_state
-        ):
-            joinable_tasks = list_joinable_tasks(
-                queue_state, states, self.context.now_ms(), self.options.until_ms
-            )
-            judged = {item.plan.task for item in self.running if not item.progress.working}
-            joinable_tasks = [
-                task
-                for task in joinable_tasks
-                if task.task not in judged and find_start_point(snapshot, task)
-            ]
-            if not joinable_tasks:
-                return
-            scheduled = self.planner.choose_random_element(joinable_tasks)
-            await self._claim_and_start(
-                queue_state.tasks[scheduled.task],
-                scheduled,
-                find_running_attempt(queue_state, scheduled.task),
-            )
-            del states[scheduled.task]
-
-    async def _claim_and_start(
-        self, task: QueuedTask, scheduled: ScheduledTask, joined_attempt: Attempt | None = None
-    ) -> Snapshot:
-        """Claim a task, check that no other claim was earlier, and start an agent on it.
-
-        `joined_attempt` is the attempt that the agent joins, if any. Return the snapshot taken
-        after the claim.
-        """
-        space = self.attempts.space
-        claim = self.attempts.claim_task(
-            task.id, () if joined_attempt else self._claims.list_replaceable_claims(task)
-        )
-        snapshot, has_turn = await self._await_turn(task.id, claim, joins=bool(joined_attempt))
-        start = find_start_point(snapshot, scheduled)
-        reason = snapshot.review_branch.excluded.get(scheduled.candidate_to_rebase or "", "")
-        available = self._conditions.list_available_agents(
-            snapshot.queue
-        )  # one may have reached its limit meanwhile
-        if (
-            start is None
-            or not has_turn
-            or not available
-            or not _has_same_revision(snapshot, scheduled)
-            or not self._claims.has_won_claim(
-                snapshot, task.id, claim, position=1 if joined_attempt else 0
-            )
-            or (
-                scheduled.candidate_to_rebase
-                and map_exclusions_to_claimed_tasks(snapshot.queue, snapshot.review_branch).get(
-                    reason
-                )
-                != task.id
-            )
-            or (joined_attempt is None and not await self.running.reserve(task.id))
-        ):
-            self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
-            self.attempts.release_claim(claim)
-            self.wakeup.set()  # a rival may be waiting for the release
-            return snapshot
-        self._spread = 1
-        self._taken.add(task.id)
-        if not snapshot.queue.tasks[task.id].onto:
-            body = TargetAssign(task=task.id, onto=snapshot.target.name)
-            space.append(Draft(body=body), self.attempts.by)
-        if not joined_attempt:
-            earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
-            for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
-                fetch = checkpoint_sync.fetch_checkpoint
-                await asyncio.to_thread(fetch, space, attempt, self.context.environ)
-        busy = [item.plan.agent for item in self.running.list_working()]
-        plan = self.planner.plan_attempt(
-            snapshot, scheduled, start, available, busy, joined_attempt
-        )
-        plans = (
-            self.planner.plan_race(task, plan, self.options.race, available)
-            if self.options.race > 1 and not plan.revises
-            else []
-        )
-        log_attempt_start(plans or [plan], start)
-        self.running.start(self.attempts, plans or [plan], claim)
-        self.started += max(1, len(plans))
-        return snapshot
-
-    async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
-        """Publish a claim, and return a later snapshot and whether this worker may go ahead."""
-        since_ms, waited_ms = self.context.now_ms(), 0
-        snapshot, _ = await self._sync_and_refresh()
-        if joins:
-            return snapshot, True
-        while (turn := self._claims.decide_turn(task, waited_ms)) == "wait":
-            await asyncio.sleep(RIVAL_POLL_S)
-            waited_ms = self.context.now_ms() - since_ms
-            snapshot, _ = await self._sync_and_refresh()
-        space = self.attempts.space
-        if turn == "go" and len(get_trusted_replicas(space.refresh_view(), space.replica)) > 1:
-            self.attempts.renew_claim(claim, LEASE_S + 1)  # a later end confirms the claim
-            self.wakeup.set()
-        return snapshot, turn == "go"
+        await self._starter.start_agents(snapshot)
 
     def _stop_obsolete_attempts(self, snapshot: Snapshot) -> None:
         """Stop the attempts whose candidates are no longer needed, or would come too late."""
@@ -559,7 +375,7 @@ class Worker:
                 reason := closing
                 or explain_obsolete_attempt(snapshot, plan, attempt.progress.authors, replica)
             ):
-                self._taken.discard(plan.task)
+                self._starter.taken.discard(plan.task)
                 self.running.stop(attempt, reason)
 
     # --- reporting -------------------------------------------------------------------------------
@@ -570,25 +386,30 @@ class Worker:
 
     def _report_race_tasks(self, snapshot: Snapshot) -> None:
         """Point out the tasks that come from races, since the user did not queue them."""
-        for task in self._conditions.list_ready_race_tasks(snapshot):
+        for task in self.conditions.list_ready_race_tasks(snapshot):
             hint = f"`waggle task remove {shorten_id(task)}` takes it out"
             self._notify("queued", f"a race left this task open, so it is queued; {hint}", task)
 
-    def _report_delayed_retries(self, snapshot: Snapshot) -> None:
+    def _report_delays(self, snapshot: Snapshot) -> None:
         """Say once what an idle worker is waiting for, since it would otherwise seem to hang."""
         if self.running or self._reported_block_reason:
             return
-        for item in self._conditions.list_delayed_retries(snapshot):
-            if (item.task, item.ready_ms) not in self._reported_retries:
-                self._reported_retries.add((item.task, item.ready_ms))
-                due = format_local_time(item.ready_ms)
-                self._notify("waiting", f"the next attempt is due at {due}", item.task)
+        for task, reason in self.conditions.explain_delays(snapshot).items():
+            if (task, reason) not in self._reported_delays:
+                self._reported_delays.add((task, reason))
+                self._notify("waiting", reason, task)
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
         self.context.notify(event, message, task)
 
 
-def _has_same_revision(snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
-    """Return whether a task still needs the revision, or the new attempt, that it needed before."""
-    current = snapshot.tasks.get(scheduled.task, scheduled)
-    return (current.is_revision, current.candidate) == (scheduled.is_revision, scheduled.candidate)
+def _has_only_questions(snapshot: Snapshot) -> bool:
+    """Return whether the queue is used for answers, and nothing in it needs a test run."""
+    unfinished = [
+        snapshot.queue.tasks[task]
+        for task, scheduled in snapshot.tasks.items()
+        if scheduled.state not in {"done", "dropped"}
+    ]
+    if snapshot.review_branch.commits or not snapshot.queue.answers:
+        return False
+    return all(task.wants_answer for task in unfinished)

@@ -27,11 +27,11 @@ from waggle.workqueue.scheduling.scheduler import (
     JOIN_DELAY_MS,
     RETRY_DELAYS_MS,
     compute_task_states,
-    get_vendor_backoffs,
     has_started_since_claim,
     list_joinable_tasks,
     list_startable_tasks,
 )
+from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
 
 STEP = NewCommit(changes=(), message="", name="", email="", at_s=0)
 

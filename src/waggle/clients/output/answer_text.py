@@ -1,0 +1,75 @@
+"""Read an agent's answer, or its votes on answers, from its final message. Pure.
+
+Only explicit markers count here. An answer may well repeat the prompt or contain a question.
+"""
+
+from __future__ import annotations
+
+import re
+
+from msgspec import Struct
+
+from waggle.clients.output.final_message import ANSI_ESCAPE, enumerate_outside_fences
+
+ANSWER_MARKER = "ANSWER:"
+_ANSWER_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}ANSWER[*_]{0,2}:(?:\*\*|__)?")
+_CONFIDENCE_LINE = re.compile(r"[*_ ]*CONFIDENCE[*_]*:[*_ ]*(100|[0-9]{1,2})[%*_.\s]*")
+_VOTE_LINE = re.compile(r"[-*_` ]*VOTE ([0-9]{1,4})[*_]*:[*_ ]*(UP|DOWN)\b(.*)", re.IGNORECASE)
+
+
+class Answer(Struct, frozen=True):
+    """An answer, and how sure its author says that it is, in percent."""
+
+    text: str
+    confidence: int | None = None
+
+
+class AnswerVote(Struct, frozen=True):
+    """A judge's vote on one answer."""
+
+    approves: bool
+    reason: str
+
+
+def parse_answer(message: str) -> Answer:
+    """Return `message` without colors, its line `CONFIDENCE: N`, and an `ANSWER:` at its start."""
+    lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
+    confidence = None
+    for index, line in reversed(list(enumerate_outside_fences(lines))):
+        if stated := _CONFIDENCE_LINE.fullmatch(line):
+            confidence = int(stated[1])
+            del lines[index]
+            break
+    text = "\n".join(lines).lstrip("\n").rstrip()
+    if marker := _ANSWER_LINE.match(text):
+        text = text[marker.end() :].lstrip()
+    return Answer(text, confidence)
+
+
+def find_marked_answer(message: str) -> str:
+    """Return everything after the first `ANSWER:` that starts a line outside a code block."""
+    lines = message.split("\n")
+    for index, line in enumerate_outside_fences(lines):
+        if marker := _ANSWER_LINE.match(line):
+            return "\n".join([line[marker.end() :], *lines[index + 1 :]]).strip()
+    return ""
+
+
+def parse_votes(message: str, count: int) -> list[AnswerVote]:
+    """Return the votes in `message` on the answers 1 to `count`.
+
+    Raise ValueError unless each has a clear vote: a partial ballot favors those that it names.
+    """
+    votes: dict[int, AnswerVote] = {}
+    for match in filter(None, map(_VOTE_LINE.match, message.split("\n"))):
+        number = int(match[1])
+        reason = match[3].lstrip("*_ -:,.\N{EN DASH}\N{EM DASH}").rstrip()
+        vote = AnswerVote(match[2].upper() == "UP", reason)
+        if votes.get(number, vote).approves != vote.approves:
+            raise ValueError(f"it voted answer {number} both up and down")
+        votes[number] = vote
+    numbers = range(1, count + 1)
+    for number in numbers:
+        if number not in votes:
+            raise ValueError(f"it wrote neither `VOTE {number}: UP` nor `VOTE {number}: DOWN`")
+    return [votes[number] for number in numbers]

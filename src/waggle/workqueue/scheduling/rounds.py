@@ -1,0 +1,117 @@
+"""A round is the independent first attempts at a task, until one of their results is chosen. Pure.
+
+There is no lock. Each worker counts the attempts that have ended and the claims in force, and adds
+an attempt if a place is free. Devices that cannot see each other make too many, and all are kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+
+from waggle.ranking.ballot import BallotCandidate
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.text import format_count, shorten_id
+from waggle.workqueue.integration.model import (
+    LEASE_S,
+    Attempt,
+    QueuedCandidate,
+    QueuedTask,
+    QueueState,
+)
+
+
+class Round(Struct, frozen=True, kw_only=True):
+    """How far the independent attempts at a task have come."""
+
+    wanted: int
+    ended: int
+    claims: Mapping[str, str]
+    """The workers' claims in force with their writers, earliest first. A dead device's expire."""
+    agents: frozenset[tuple[str, str]]
+    """The device and command of each agent that has made its attempt."""
+    results: tuple[str, ...]
+    """The candidates that can be chosen."""
+    is_complete: bool
+    """Whether enough attempts have ended, or one lease has passed since the last one did."""
+    hold: str = ""
+    """Why no worker can decide the complete round, or ""."""
+
+    @property
+    def missing(self) -> int:
+        """How many attempts are running or have yet to start."""
+        return max(0, self.wanted - self.ended)
+
+    @property
+    def has_free_place(self) -> bool:
+        """Whether another attempt is needed."""
+        return len(self.claims) < self.missing
+
+    @property
+    def is_decision_due(self) -> bool:
+        """Whether a worker should choose among the results now."""
+        return self.is_complete and not (self.claims or self.hold)
+
+    def describe_progress(self) -> str:
+        """Return how many attempts have ended, and how the task gets decided."""
+        text = f"{self.ended} of {format_count(self.wanted, 'attempt')}"
+        if self.is_decision_due:
+            return f"{text}; `waggle work` chooses the result"
+        if self.has_free_place and self.ended:
+            text += ", waiting for another agent or device"
+        if self.results and self.missing:
+            text += f"; `waggle approve {shorten_id(self.results[0])}` decides now"
+        return text
+
+
+def find_open_round(
+    queue_state: QueueState,
+    task: QueuedTask,
+    attempts: Sequence[Attempt],
+    candidate_ids: Sequence[str],
+    based_on: frozenset[str],
+    now_ms: int,
+) -> Round | None:
+    """Return the round of the unfinished `task`, or None if ordinary attempts and retries apply.
+
+    `based_on` are the current results of its dependencies.
+    """
+    if task.attempts < 2 and not task.wants_answer:
+        return None
+    changes = [queue_state.candidates[item] for item in candidate_ids]
+    if any(change.chosen or change.approved_at or change.accepted for change in changes):
+        return None
+    decision = queue_state.answers.get(task.id)
+    results: Sequence[BallotCandidate | QueuedCandidate]
+    results = decision.answers if decision else _list_passing_changes(changes, attempts)
+    ended_ms_by_author = {result.author: timestamp_to_millis(result.at) for result in results}
+    agents = set()
+    for attempt in attempts:
+        author = f"{attempt.replica}/{attempt.agent}"
+        if attempt.outcome == "spent" and attempt.is_for(task, based_on):
+            ended_ms_by_author[author] = attempt.ended_ms
+        if author in ended_ms_by_author:
+            agents.add((attempt.replica, attempt.command))
+    idle_ms = now_ms - max(ended_ms_by_author.values(), default=now_ms)
+    is_complete = len(ended_ms_by_author) >= task.attempts or idle_ms > LEASE_S * 1000
+    if not results and (is_complete or task.attempts < 2):
+        return None
+    holder = queue_state.holders.get(task.id)
+    return Round(
+        wanted=task.attempts,
+        ended=len(ended_ms_by_author),
+        claims=holder.worker_claims if holder else {},
+        agents=frozenset(agents),
+        results=tuple(result.id for result in results),
+        is_complete=is_complete,
+        hold=decision.hold if decision and is_complete else "",
+    )
+
+
+def _list_passing_changes(
+    changes: Sequence[QueuedCandidate], attempts: Sequence[Attempt]
+) -> list[QueuedCandidate]:
+    produced = {attempt.candidate for attempt in attempts}
+    passing = (change for change in changes if change.awaits_choice and change.id in produced)
+    return [change for change in passing if not (change.rejected or change.is_outdated)]

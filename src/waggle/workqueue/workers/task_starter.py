@@ -1,0 +1,378 @@
+"""How a worker picks its next task, claims it, and starts agents or a decision on it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from itertools import islice
+from typing import Protocol
+
+from waggle.space import Draft
+from waggle.state.targets import TargetAssign
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
+from waggle.workqueue.scheduling import checkpoint_sync
+from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
+from waggle.workqueue.scheduling.decision_log import log_attempt_start
+from waggle.workqueue.scheduling.rounds import Round
+from waggle.workqueue.scheduling.scheduler import (
+    JOIN_DELAY_MS,
+    ScheduledTask,
+    find_running_attempt,
+    list_joinable_tasks,
+    list_startable_tasks,
+    map_exclusions_to_claimed_tasks,
+)
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
+from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
+from waggle.workqueue.workers.running_attempts import RunningAttempts
+from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.task_runner import AttemptContext
+from waggle.workqueue.workers.worker_setup import (
+    WorkerContext,
+    WorkerOptions,
+)
+
+
+class StarterHost(Protocol):
+    """The worker, whose configuration changes with the target's policy."""
+
+    context: WorkerContext
+    options: WorkerOptions
+    attempts: AttemptContext
+    running: RunningAttempts
+    wakeup: asyncio.Event
+
+    @property
+    def conditions(self) -> StartConditions:
+        """The current limits on starting agents."""
+
+    def has_free_slot(self, snapshot: Snapshot) -> bool:
+        """Return whether another agent may start."""
+
+    async def sync_and_refresh(self) -> tuple[Snapshot, float]:
+        """Return a new snapshot, and the seconds until the next sync is due."""
+
+
+class TaskStarter:
+    """Starts the work of one worker."""
+
+    def __init__(self, worker: StarterHost, planner: AttemptPlanner) -> None:
+        self._worker = worker
+        self._planner = planner
+        self._running = worker.running
+        self._now_ms = worker.context.now_ms
+        space = worker.attempts.space
+        self._claims = ClaimOrder(space, f"{space.replica}/{worker.attempts.by.name}", self._now_ms)
+        self.started = 0
+        self.taken: set[str] = set()
+        """The tasks that it has started and not lost to another worker."""
+        self._compared: set[tuple[str, ...]] = set()
+        """The groups of candidates whose comparison it has started."""
+        self._spread = 1
+        """The next task is chosen at random among this many, to avoid the workers it lost to."""
+
+    def has_pending_task(self, snapshot: Snapshot) -> bool:
+        """Return whether this worker can still take some task, or must wait for its worker."""
+        return any(self._is_task_pending(snapshot, task) for task in snapshot.tasks)
+
+    def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
+        scheduled = snapshot.tasks[task]
+        if scheduled.state == "running":
+            return snapshot.queue.holders[task].is_worker and self._worker.options.max_tasks is None
+        if scheduled.round and not self._can_advance_round(
+            snapshot.queue.tasks[task], scheduled.round
+        ):
+            return False
+        has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
+        return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
+
+    def _needs_comparison(self, snapshot: Snapshot, task: str) -> bool:
+        candidates = snapshot.queue.uncompared.get(task)
+        return (
+            candidates is not None
+            and candidates not in self._compared
+            and not snapshot.tasks[task].round
+        )
+
+    def _can_advance_round(self, task: QueuedTask, current: Round) -> bool:
+        agents = self._worker.conditions.list_allowed_agents(task, current)
+        return current.is_decision_due or bool(agents and current.has_free_place)
+
+    # --- decisions -------------------------------------------------------------------------------
+
+    async def start_decisions(self, snapshot: Snapshot) -> Snapshot:
+        """Start the comparisons and votes that are due, and return the latest snapshot."""
+        self._start_comparisons(snapshot)
+        for scheduled in self.list_eligible_tasks(snapshot).values():
+            if self._is_decision_due(snapshot, scheduled):
+                snapshot = await self._claim_and_decide(snapshot.queue.tasks[scheduled.task])
+        return snapshot
+
+    def _is_decision_due(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
+        current = scheduled.round
+        if current is None or not current.is_decision_due or scheduled.state != "ready":
+            return False
+        if current.has_free_place and self._list_agents_for(snapshot, scheduled):
+            return False  # the round has waited long enough, but here is the agent that it lacks
+        has_room = len(self._running) <= self._worker.options.jobs
+        return has_room and scheduled.task not in self._running.list_tasks()
+
+    async def _claim_and_decide(self, task: QueuedTask) -> Snapshot:
+        """Choose the result of a round under a claim, so that only one worker pays for votes."""
+        attempts = self._worker.attempts
+        claim = attempts.claim_task(task.id, self._claims.list_replaceable_claims(task))
+        snapshot, has_turn = await self._await_turn(task.id, claim, joins=False)
+        scheduled = snapshot.tasks.get(task.id)
+        current = scheduled.round if scheduled else None
+        if (
+            scheduled
+            and has_turn
+            and current
+            and current.is_complete
+            and [*current.claims] == [claim]
+        ):
+            start = find_start_point(snapshot, scheduled)
+            base = start.commit if start else snapshot.target.commit
+            self._running.start(attempts, [AttemptPlan(task=task.id, agent="", base=base)], claim)
+        else:
+            self._withdraw_claim(claim)
+        return snapshot
+
+    def _withdraw_claim(self, claim: str) -> None:
+        self._worker.attempts.release_claim(claim)
+        self._worker.wakeup.set()  # a rival may be waiting for the release
+
+    def _start_comparisons(self, snapshot: Snapshot) -> None:
+        """Compare the candidates of a race that was cut short, or of several workers."""
+        for task, candidates in snapshot.queue.uncompared.items():
+            holder = snapshot.queue.holders.get(task)
+            is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
+            is_due = not (is_taken or snapshot.tasks[task].round) and self._is_task_pending(
+                snapshot, task
+            )
+            if is_due and len(self._running) <= self._worker.options.jobs:
+                self._compared.add(candidates)
+                plan = AttemptPlan(task=task, agent="", base=snapshot.target.commit)
+                self._running.start(
+                    self._worker.attempts, [plan], self._worker.attempts.claim_task(task)
+                )
+
+    # --- agents ----------------------------------------------------------------------------------
+
+    async def start_agents(self, snapshot: Snapshot) -> None:
+        """Start agents while there are free job slots and ready tasks."""
+        joined = [attempt for attempt in self._running.list_working() if attempt.plan.joins_agent]
+        if not self._worker.has_free_slot(snapshot) and not joined:
+            return
+        tried: set[str] = set()
+        while scheduled := self._find_next_task(snapshot, tried):
+            if not self._worker.has_free_slot(snapshot):
+                if joined and not any(attempt.stopped for attempt in self._running):
+                    self._running.stop(joined[-1], "another task needs the agent")
+                return
+            task = snapshot.queue.tasks[scheduled.task]
+            if scheduled.round:
+                snapshot, has_place = await self._claim_place_and_start(task)
+                if has_place:
+                    continue  # another of its agents may get one too
+            else:
+                snapshot = await self._claim_and_start(task, scheduled)
+            tried.add(task.id)
+        await self._join_running_tasks(snapshot, self.list_eligible_tasks(snapshot))
+
+    def list_eligible_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
+        """Return the ready and running tasks that this worker is allowed to take."""
+        return {
+            task: scheduled
+            for task, scheduled in snapshot.tasks.items()
+            if scheduled.state in {"ready", "running"}
+            and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
+            and (scheduled.round is None or self._is_task_pending(snapshot, task))
+        }
+
+    def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
+        """Return one of the first tasks in written order that has a tested commit to start from."""
+        ready = list_startable_tasks(
+            snapshot.queue, self.list_eligible_tasks(snapshot), self._now_ms()
+        )
+        fresh = (
+            task for task in ready if task.task not in tried and self._can_start(snapshot, task)
+        )
+        first = list(islice(filter(partial(find_start_point, snapshot), fresh), self._spread))
+        priorities = [snapshot.queue.tasks[task.task].priority for task in first]
+        choices = first[: priorities.count(min(priorities, default=0))]
+        return self._planner.choose_random_element(choices) if choices else None
+
+    def _can_start(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
+        if scheduled.round is None:
+            has_place = scheduled.task not in self._running.list_tasks()
+        else:
+            has_place = self._claims.has_place(scheduled.round)
+        return has_place and bool(self._list_agents_for(snapshot, scheduled))
+
+    def _list_agents_for(self, snapshot: Snapshot, scheduled: ScheduledTask) -> list[str]:
+        """Return the agents that may start on `scheduled` now."""
+        conditions = self._worker.conditions
+        usable = set(conditions.list_available_agents(snapshot.queue))
+        if scheduled.round:
+            usable -= {plan.agent for plan in self._running.list_plans(scheduled.task).values()}
+        allowed = conditions.list_allowed_agents(
+            snapshot.queue.tasks[scheduled.task], scheduled.round
+        )
+        return [agent for agent in allowed if agent in usable]
+
+    async def _claim_place_and_start(self, task: QueuedTask) -> tuple[Snapshot, bool]:
+        """Start one attempt of a round. Return a later snapshot, and whether it got a place."""
+        in_use = self._running.list_plans(task.id)
+        stale = [item for item in self._claims.list_replaceable_claims(task) if item not in in_use]
+        claim = self._worker.attempts.claim_task(task.id, stale)
+        snapshot, _ = await self._worker.sync_and_refresh()
+        scheduled = snapshot.tasks.get(task.id)
+        if scheduled and scheduled.round and self._claims.has_place(scheduled.round, claim):
+            start = find_start_point(snapshot, scheduled)
+            # An attempt that ended during the refresh may be missing from the snapshot.
+            busy_here = {plan.agent for plan in in_use.values()}
+            agents = [
+                item for item in self._list_agents_for(snapshot, scheduled) if item not in busy_here
+            ]
+            if start and agents and scheduled.state in {"ready", "running"}:
+                self._take_task(snapshot, task.id)
+                busy = [item.plan.agent for item in self._running.list_working()]
+                plan = self._planner.plan_independent_attempt(
+                    snapshot, scheduled, start, agents, busy
+                )
+                self._start_plans([plan], start, claim)
+                return snapshot, True
+        self._withdraw_claim(claim)
+        return snapshot, False
+
+    def _take_task(self, snapshot: Snapshot, task_id: str) -> None:
+        self.taken.add(task_id)
+        task, attempts = snapshot.queue.tasks[task_id], self._worker.attempts
+        if not (task.onto or task.wants_answer):  # an answer serves every branch
+            body = TargetAssign(task=task.id, onto=snapshot.target.name)
+            attempts.space.append(Draft(body=body), attempts.by)
+
+    def _start_plans(self, plans: Sequence[AttemptPlan], start: StartPoint, claim: str) -> None:
+        log_attempt_start(plans, start)
+        self._running.start(self._worker.attempts, plans, claim)
+        self.started += len(plans)
+
+    async def _join_running_tasks(
+        self, snapshot: Snapshot, states: dict[str, ScheduledTask]
+    ) -> None:
+        """Start idle agents on tasks that other agents are already working on."""
+        queue_state, soon_ms = snapshot.queue, self._now_ms() + JOIN_DELAY_MS
+        if (
+            not self._worker.options.joins
+            or self._worker.options.race > 1
+            or list_startable_tasks(queue_state, states, soon_ms)
+        ):
+            return
+        while len(
+            self._running
+        ) < self._worker.options.jobs and self._worker.conditions.list_available_agents(
+            queue_state
+        ):
+            joinable_tasks = list_joinable_tasks(
+                queue_state, states, self._now_ms(), self._worker.options.until_ms
+            )
+            judged = {item.plan.task for item in self._running if not item.progress.working}
+            joinable_tasks = [
+                task
+                for task in joinable_tasks
+                if task.task not in judged and find_start_point(snapshot, task)
+            ]
+            if not joinable_tasks:
+                return
+            scheduled = self._planner.choose_random_element(joinable_tasks)
+            await self._claim_and_start(
+                queue_state.tasks[scheduled.task],
+                scheduled,
+                find_running_attempt(queue_state, scheduled.task),
+            )
+            del states[scheduled.task]
+
+    async def _claim_and_start(
+        self, task: QueuedTask, scheduled: ScheduledTask, joined_attempt: Attempt | None = None
+    ) -> Snapshot:
+        """Claim a task, check that no other claim was earlier, and start an agent on it.
+
+        `joined_attempt` is the attempt that the agent joins, if any. Return the snapshot taken
+        after the claim.
+        """
+        space = self._worker.attempts.space
+        claim = self._worker.attempts.claim_task(
+            task.id, () if joined_attempt else self._claims.list_replaceable_claims(task)
+        )
+        snapshot, has_turn = await self._await_turn(task.id, claim, joins=bool(joined_attempt))
+        start = find_start_point(snapshot, scheduled)
+        reason = snapshot.review_branch.excluded.get(scheduled.candidate_to_rebase or "", "")
+        available = self._list_agents_for(
+            snapshot, scheduled
+        )  # a limit may have been reached since
+        if (
+            start is None
+            or not has_turn
+            or not available
+            or not _has_same_revision(snapshot, scheduled)
+            or not self._claims.has_won_claim(
+                snapshot, task.id, claim, position=1 if joined_attempt else 0
+            )
+            or (
+                scheduled.candidate_to_rebase
+                and map_exclusions_to_claimed_tasks(snapshot.queue, snapshot.review_branch).get(
+                    reason
+                )
+                != task.id
+            )
+            or (joined_attempt is None and not await self._running.reserve(task.id))
+        ):
+            self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
+            self._withdraw_claim(claim)
+            return snapshot
+        self._spread = 1
+        self._take_task(snapshot, task.id)
+        if not joined_attempt:
+            earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
+            for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
+                fetch = checkpoint_sync.fetch_checkpoint
+                await asyncio.to_thread(fetch, space, attempt, self._worker.context.environ)
+        busy = [item.plan.agent for item in self._running.list_working()]
+        plan = self._planner.plan_attempt(
+            snapshot, scheduled, start, available, busy, joined_attempt
+        )
+        plans = (
+            self._planner.plan_race(task, plan, self._worker.options.race, available)
+            if self._worker.options.race > 1 and not plan.revises
+            else []
+        )
+        self._start_plans(plans or [plan], start, claim)
+        return snapshot
+
+    async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
+        """Publish a claim, and return a later snapshot and whether this worker may go ahead."""
+        since_ms, waited_ms = self._now_ms(), 0
+        snapshot, _ = await self._worker.sync_and_refresh()
+        if joins:
+            return snapshot, True
+        while (turn := self._claims.decide_turn(task, waited_ms)) == "wait":
+            await asyncio.sleep(RIVAL_POLL_S)
+            waited_ms = self._now_ms() - since_ms
+            snapshot, _ = await self._worker.sync_and_refresh()
+        space = self._worker.attempts.space
+        if turn == "go" and len(get_trusted_replicas(space.refresh_view(), space.replica)) > 1:
+            self._worker.attempts.renew_claim(claim, LEASE_S + 1)  # a later end confirms the claim
+            self._worker.wakeup.set()
+        return snapshot, turn == "go"
+
+
+def _has_same_revision(snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
+    """Return whether a task still needs the revision, or the new attempt, that it needed before."""
+    current = snapshot.tasks.get(scheduled.task, scheduled)
+    if current.round:  # an answer has arrived
+        return False
+    return (current.is_revision, current.candidate) == (scheduled.is_revision, scheduled.candidate)
