@@ -16,6 +16,7 @@ from waggle.taskfile.document import ParsedDocument, TaskEntry
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.header import MARK
 from waggle.taskfile.line import (
+    FIXED_TAGS_REASON,
     LOOKS_DONE_REASON,
     NO_BULLET_REASON,
     LineError,
@@ -184,9 +185,20 @@ class _Comparison:
     ) -> None:
         self.matched.add(row.line.seq)
         self.changed.add(row.line.seq)
-        self.task_by_line[number] = row.task
         # Round-trip the rendered line first, so that only real edits show up as changes.
         original = parse_line(format_line(row.line))
+        is_changed = (line.wants_answer, line.attempts) != (
+            original.wants_answer,
+            original.attempts,
+        )
+        if line.title and is_changed:
+            reason = (
+                f"{FIXED_TAGS_REASON}; to replace the task, give this line an unused [seq:N] and "
+                f"delete any other line with [seq:{row.line.seq}]"
+            )
+            self.refused.append(UnimportedPart(number, source_text, reason))
+            return
+        self.task_by_line[number] = row.task
         if not line.title:  # The line sets only the task's state.
             line = structs.replace(original, state=line.state)
         if normalize_markdown(line.title) == normalize_markdown(original.title):
@@ -226,6 +238,9 @@ class _Comparison:
                 for name in ("seq", "depends", "agent", "priority", "labels")
                 if not getattr(new_line.line, name) and getattr(new_line.line, name) != 0
             }
+            restored["wants_answer"] = new_line.line.wants_answer or row.line.wants_answer
+            if new_line.line.attempts == 1 and not new_line.line.agent:
+                restored["attempts"] = row.line.attempts
             self._record_edit(
                 new_line.number,
                 new_line.source_text,

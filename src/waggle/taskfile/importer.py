@@ -24,7 +24,13 @@ from waggle.taskfile.history import (
 )
 from waggle.taskfile.list_import import ListImporter
 from waggle.taskfile.list_plan import ListPlan, plan_import, preview_plan
-from waggle.taskfile.matching import digest_text, find_known_issues, find_moved_list, match_items
+from waggle.taskfile.matching import (
+    digest_text,
+    find_known_issues,
+    find_moved_list,
+    has_same_fixed_tags,
+    match_items,
+)
 from waggle.taskfile.queue_file import QueueFile, parse_queue_file, render_queue_and_save_snapshot
 from waggle.taskfile.queue_import import QueueImporter, preview_queue_edits
 from waggle.taskfile.rows import get_task_number
@@ -179,7 +185,11 @@ def _find_tasks_from_elsewhere(
             if (get_task_number(task), task.body.title) in numbered
         ]
     # Tasks that only the other file has must not be removed.
-    records = list(match_items(task_list, records).values())
+    records = [
+        record
+        for index, record in match_items(task_list, records).items()
+        if has_same_fixed_tags(task_list.tasks[index], record)
+    ]
     if records:
         count = format_count(len(records), "task")
         task_list.notes.append(f"recognized {count} from an import under another name")

@@ -13,16 +13,17 @@ from urllib.parse import quote, unquote
 
 from msgspec import Struct, structs
 
-from waggle.state.task_entries import State
+from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, State
 
 UNESCAPED_CHARS = "/@+~:"
 """Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""
 ATTRIBUTE_NAMES: Final = frozenset(
-    {"seq", "depends", "agent", "priority", "label", "state", "test", "conflict", "cycle"}
-)
+    {"seq", "depends", "agent", "priority", "label", "state", "test", "answer", "attempts",
+     "conflict", "cycle"}
+)  # fmt: skip
 _VALUE = r"((?:[^\[\]]|\[[^\[\]]*\])*)"
 """An attribute value, which may contain balanced brackets, as in `[test:pytest "a[1]"]`."""
-_ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle))\](?!\()\s*")
+_ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle|answer))\](?!\()\s*")
 _BULLET = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])\s+)+")
 _CHECKBOX = re.compile(r"\[([^\w\[\]]?|[xX])\](?:\s+|$|(?<=\[[ xX]\])(?=\w))")
 _STATE_KEYWORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE)
@@ -43,6 +44,7 @@ _MARKUP = re.compile(
 )
 _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
 LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
+FIXED_TAGS_REASON = "[answer] and [attempts:...] cannot be changed on an existing task"
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 
 
@@ -66,6 +68,8 @@ class QueueLine(Struct, frozen=True, kw_only=True):
     state: State = "open"
     tests: tuple[str, ...] = ()
     """Test commands, which only a new task can have."""
+    wants_answer: bool = False
+    attempts: int = 1
     notes: tuple[str, ...] = ()
     """Read-only annotations added by waggle, such as `conflict:title`."""
 
@@ -113,6 +117,10 @@ def format_line(line: QueueLine) -> str:
         parts.append(f"[depends:{','.join(line.depends)}]")
     if line.agent:
         parts.append(f"[agent:{quote(line.agent, UNESCAPED_CHARS)}]")
+    if line.wants_answer:
+        parts.append("[answer]")
+    if line.attempts > 1:
+        parts.append(f"[attempts:{line.attempts}]")
     if line.priority is not None:
         parts.append(f"[priority:{line.priority}]")
     parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
@@ -156,8 +164,11 @@ def parse_line(text: str) -> QueueLine:
         attributes.setdefault((match[1] or match[3]).lower(), []).append(value)
         text = text[match.end() :]
     for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
-        if (name := (match[1] or match[3]).lower()) in ATTRIBUTE_NAMES:
+        name = (match[1] or match[3]).lower()
+        if name in ATTRIBUTE_NAMES and name != "answer":  # `scores[answer]` is ordinary text
             raise LineError(f"[{name}:...] must come before the title")
+    if text.rstrip().endswith(" [answer]"):
+        raise LineError("[answer] must come before the title")
     return _build_line(attributes, _unescape_title(text.strip()), state)
 
 
@@ -166,7 +177,7 @@ def _build_line(
 ) -> QueueLine:
     if unknown := attributes.keys() - ATTRIBUTE_NAMES:
         raise LineError(f"unknown attribute [{min(unknown)}:...]")
-    for name in ("seq", "agent", "priority", "state"):
+    for name in ("seq", "agent", "priority", "state", "attempts"):
         if len(attributes.get(name, ())) > 1:
             raise LineError(f"[{name}:...] appears twice")
     seq = attributes.get("seq", [""])[0].removeprefix("#")
@@ -180,7 +191,18 @@ def _build_line(
     }
     if "depends" in attributes and not depends:
         raise LineError("[depends:...] is empty")
+    if any(attributes.get("answer", ())):
+        raise LineError("[answer] takes no value")
+    if "answer" in attributes and "test" in attributes:
+        raise LineError("[test:...] applies to changes, but [answer] asks for text; remove one")
+    attempts = _parse_attempts(attributes.get("attempts", ["1"])[0])
+    if attempts > 1 and any(attributes.get("agent", ())):
+        raise LineError(
+            "[attempts:...] needs several agents, but [agent:...] names one; remove one"
+        )
     return QueueLine(
+        wants_answer="answer" in attributes,
+        attempts=attempts,
         seq=seq,
         title=title,
         depends=tuple(sorted(depends)),
@@ -199,6 +221,12 @@ def _split_numbers(text: str) -> list[str]:
 def _parse_priority(text: str) -> int:
     if not (len(text) == 1 and text in "0123456789"):
         raise LineError(f"[priority:{text}] must be a number from 0 (most urgent) to 9")
+    return int(text)
+
+
+def _parse_attempts(text: str) -> int:
+    if not (re.fullmatch("[0-9]{1,4}", text) and 1 <= int(text) <= INDEPENDENT_ATTEMPTS_MAX):
+        raise LineError(f"[attempts:{text}] must be a number from 1 to {INDEPENDENT_ATTEMPTS_MAX}")
     return int(text)
 
 

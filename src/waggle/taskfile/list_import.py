@@ -78,9 +78,10 @@ class ListImporter:
         }
         settings["line_key"] = self._line_keys[step.index]
         self._additions[self.source, item] += 1
+        template = self.writer.build_template(step.item.tests, step.item.wants_answer)
         draft = Draft(
             body=structs.replace(
-                self.writer.build_template(step.item.tests), file_seq=step.item.number, **settings
+                template, attempts=step.item.attempts, file_seq=step.item.number, **settings
             ),
             key=f"page {self.source} add {item} {self._additions[self.source, item]}",
             content=prompts.build_prompt_attachment(step.prompt),

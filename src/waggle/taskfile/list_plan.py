@@ -26,11 +26,12 @@ from waggle.taskfile.formats.model import (
 )
 from waggle.taskfile.formats.vocabulary import normalize_word
 from waggle.taskfile.history import ImportedTask, TaskValues
-from waggle.taskfile.matching import digest_text, match_items, shorten_title
+from waggle.taskfile.line import FIXED_TAGS_REASON
+from waggle.taskfile.matching import digest_text, has_same_fixed_tags, match_items, shorten_title
 from waggle.taskfile.ordering import Ordering, index_references, is_finished, order_tasks
 from waggle.taskfile.writer import NOTES_SEPARATOR, ImportOutcome, PlannedChange
 from waggle.utils.grouping import group_by
-from waggle.utils.text import format_count, format_truncated_list
+from waggle.utils.text import format_count, format_truncated_list, shorten_id
 
 _STATES: dict[Status, State] = {"done": "done", "cancelled": "dropped", "deferred": "dropped"}
 _PARENT_DETAILS_CHARS_MAX = 2000
@@ -117,7 +118,7 @@ def plan_import(
     _check_items(task_list.tasks)
     outcome.notes += work_units.merge_test_first_steps(task_list, keeps_items=keeps_items)
     items = task_list.tasks
-    matches = match_items(task_list, records)
+    matches = _match_and_check_fixed_tags(task_list, records)
     excluded = {
         index
         for index, item in enumerate(items)
@@ -156,6 +157,30 @@ def plan_import(
             else:
                 outcome.unresolved.append(describe_item(step.item, reason))
     return plan
+
+
+def _match_and_check_fixed_tags(
+    task_list: ParsedTaskList, records: Sequence[ImportedTask]
+) -> dict[int, ImportedTask]:
+    """Match items with tasks, and set the `problem` of an item whose fixed tags have changed.
+
+    If its task was removed, such an item is a new one.
+    """
+    matches = match_items(task_list, records)
+    changed = [
+        (task_list.tasks[index], record.task)
+        for index, record in matches.items()
+        if not has_same_fixed_tags(task_list.tasks[index], record)
+    ]
+    if replaced := {task.id for _, task in changed if not task.visible}:
+        remaining = [record for record in records if record.task.id not in replaced]
+        return _match_and_check_fixed_tags(task_list, remaining)
+    for item, task in changed:
+        item.problem = item.problem or (
+            f"{FIXED_TAGS_REASON}; to replace the task, run "
+            f"`waggle task remove {shorten_id(task.id)}` and import again"
+        )
+    return matches
 
 
 def describe_item(item: SourceTask, reason: str) -> UnimportedPart:

@@ -64,6 +64,12 @@ def match_items(
     return matcher.matches
 
 
+def has_same_fixed_tags(item: SourceTask, record: ImportedTask) -> bool:
+    """Return whether `item` asks for the same kind of result and as many attempts as its task."""
+    body = record.task.body
+    return (item.wants_answer, item.attempts) == (body.wants_answer, body.attempts)
+
+
 def _can_match(task_list: ParsedTaskList, record: ImportedTask) -> bool:
     """Return False if an item that left the file and came back is a new task."""
     is_chore_done = task_list.format == "markdown" and record.task.state != "open"

@@ -214,6 +214,13 @@ def _reconstruct_snapshot(
             _require_matching_attributes(path, entry.number, line, row)
         state = line.state if task.state != "open" else "open"
         rendered_line = structs.replace(line, title=title, state=state, tests=())
+        if edited:  # These never change, so a difference is an edit.
+            rendered_line = structs.replace(
+                rendered_line,
+                agent="" if row.line.attempts > 1 else line.agent,
+                wants_answer=row.line.wants_answer,
+                attempts=row.line.attempts,
+            )
         seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
         rows[line.seq] = structs.replace(row, line=rendered_line, seen=seen)
     numbers = {seq: same_seq[0].id for seq, same_seq in tasks_by_seq.items() if len(same_seq) == 1}

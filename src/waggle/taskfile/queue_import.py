@@ -183,7 +183,8 @@ class QueueImporter:
             self.tasks[line.seq] = self.outcome.task_by_line[new_line.number] = task
             return
         body = structs.replace(
-            self.writer.build_template(line.tests),
+            self.writer.build_template(line.tests, line.wants_answer),
+            attempts=line.attempts,
             title=line.title,
             file_seq=select_lasting_number(line.seq),
             depends=self._resolve_dependencies(line),

@@ -9,7 +9,7 @@ from waggle.log.entry import format_writer
 from waggle.space import LocalSpace
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.fields import FieldWrite, list_current_writes
-from waggle.state.task_entries import DEFAULT_PRIORITY
+from waggle.state.task_entries import DEFAULT_PRIORITY, INDEPENDENT_ATTEMPTS_MAX
 from waggle.state.tasks import Task
 from waggle.taskfile.document import QueueContent
 from waggle.taskfile.line import (
@@ -129,11 +129,14 @@ def _build_row(
     fields = tasks.read_task_fields(db, task.id)
     notes = [f"conflict:{name}" for name, register in fields.items() if register.has_conflict]
     notes += ["cycle"] if may_be_in_cycle and cycles.find_cycle_through(db, task.id) else []
+    agent = agent or (body.assignee if task.state == "open" else "")
     line = QueueLine(
         seq=numbers[task.id],
         title=body.title,
         depends=tuple(sorted(numbers[dependency] for dependency in body.depends)),
-        agent=agent or (body.assignee if task.state == "open" else ""),
+        agent="" if body.attempts > 1 else agent,  # no single agent holds such a task
+        wants_answer=body.wants_answer,
+        attempts=min(max(body.attempts, 1), INDEPENDENT_ATTEMPTS_MAX),
         priority=None if body.priority == DEFAULT_PRIORITY else body.priority,
         labels=tuple(sorted(body.labels)),
         state=task.state,

@@ -43,14 +43,16 @@ def merge_test_first_steps(task_list: ParsedTaskList, *, keeps_items: bool) -> I
 
     With `keeps_items`, such steps are only reported.
     """
-    items = [item for item in task_list.tasks if not (item.optional or item.problem)]
+    items = [
+        item for item in task_list.tasks if not (item.optional or item.problem or item.wants_answer)
+    ]
     parents = {item.reference: item for item in items}
     tests = {
         item.reference: item for item in items if _is_test_first(item, parents.get(item.parent))
     }
     merged: dict[str, SourceTask] = {}
     for test, steps in () if keeps_items else _list_implementations(task_list, items, tests):
-        if steps and _is_open(test) and not (test.agent or test.tests):
+        if steps and _is_open(test) and not (test.agent or test.tests or test.attempts > 1):
             target = merged[test.reference] = steps[-1]
             step = f"{test.id} {test.title}\n{test.details}"
             target.details = join_sections(("", target.details), (_TESTS_HEADING, step))

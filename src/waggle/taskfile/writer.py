@@ -78,12 +78,15 @@ class EntryWriter:
         self,
         space: LocalSpace,
         agent: Agent,
-        build_template: Callable[[tuple[str, ...]], TaskAdd],
+        build_template: Callable[[tuple[str, ...], bool], TaskAdd],
         lease_s: int,
         *,
         orders_effects: bool = False,
     ) -> None:
-        """Prepare to write. `build_template` gives a new task's settings, from its own tests."""
+        """Prepare to write.
+
+        `build_template` gives a new task's settings, from its tests and whether it wants an answer.
+        """
         self.space = space
         self.agent = agent
         self.build_template = cache(build_template)

@@ -17,6 +17,7 @@ from waggle.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
 from waggle.commands.tasks.claims import LEASE_S
 from waggle.commands.tasks.text_edits import explain_text_changes
 from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.state.fences import update_fences
 from waggle.state.task_entries import State, TaskAdd
 from waggle.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.store.journal import JOURNAL_FILE
@@ -177,9 +178,10 @@ def import_queue_file(
     options = options or ImportOptions()
     writers: list[EntryWriter] = []
 
-    def build_template(own_tests: tuple[str, ...]) -> TaskAdd:
+    def build_template(own_tests: tuple[str, ...], wants_answer: bool) -> TaskAdd:  # noqa: FBT001 - a callback
+        commands = () if wants_answer else own_tests or tests
         return build_task_body(
-            context, TaskAddRequest(title="template", test=own_tests or tests, onto=onto)
+            context, TaskAddRequest(title="template", test=commands, answer=wants_answer, onto=onto)
         )
 
     def open_writer() -> EntryWriter:
@@ -206,6 +208,7 @@ def import_queue_file(
     started_ms = context.runtime.now_ms()
     outcome = import_task_file(os.path.join(context.cwd, path), destination, options)
     for writer in writers:
+        update_fences(writer.space)
         if writer.last_write and (key := context.get_stored_idempotency_key()):
             context.space.journal.record_idempotency_key(context.space.name, key, writer.last_write)
     if outcome.edited:

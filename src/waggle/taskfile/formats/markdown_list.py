@@ -119,5 +119,7 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
         depends=line.depends,
         agent=line.agent,
         tests=line.tests,
+        wants_answer=line.wants_answer,
+        attempts=line.attempts,
         problem=LOOKS_DONE_REASON if state == "open" and looks_done(line, entry.item.text) else "",
     )

@@ -48,6 +48,8 @@ class SourceTask(Struct, kw_only=True):
     optional: bool = False
     agent: str = ""
     tests: tuple[str, ...] = ()
+    wants_answer: bool = False
+    attempts: int = 1
     problem: str = ""
     """Why it cannot be imported, if it cannot."""
 

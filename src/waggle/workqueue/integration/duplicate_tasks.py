@@ -78,7 +78,7 @@ def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
     """Return a task's fields as text, except for its state and its dependencies."""
     fields = tasks.read_task_fields(db, task.id)
     values = (fields[name].latest_head.value for name in fields if name not in {"state", "depends"})
-    return "\n".join(values)
+    return "\n".join((*values, str(task.body.wants_answer), str(task.body.attempts)))
 
 
 def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
