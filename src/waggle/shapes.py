@@ -133,6 +133,7 @@ from waggle.commands.taskfile.render import PageShape, Rendered
 from waggle.commands.tasks.add import TaskAdded
 from waggle.commands.tasks.claims import Released, Taken
 from waggle.commands.tasks.edit import TaskList, TaskWritten
+from waggle.commands.tasks.given_answers import DependencyAnswer
 from waggle.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
 from waggle.commands.tasks.output import (
     ConflictShape,
@@ -270,6 +271,7 @@ __all__ = [
     "DeclaredService",
     "DecreeShape",
     "Decreed",
+    "DependencyAnswer",
     "DeviceFinish",
     "DeviceRetire",
     "Diagnosis",

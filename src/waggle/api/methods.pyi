@@ -408,7 +408,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:
-        """Add a task for agents to work on."""
+        """Add a task for agents to work on. With --attempts, also sends the log to the remote if you trust other devices."""
     def list(
         self,
         *,
@@ -622,7 +622,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Choice:
-        """Show the ranking of a task's candidates. Explains why each candidate ranks where it does, and lists votes against the winner."""
+        """Show the ranking of a task's candidates. Explains why each candidate ranks where it does, and lists votes against the winner. For an open task with several attempts, it first fetches the logs if you trust other devices."""
     def question(
         self,
         task: TaskLike | None = ...,
@@ -750,7 +750,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Prime:
-        """Show an agent its tasks and next steps. Lists its claimed tasks, ready tasks, candidates to vote on and recent facts."""
+        """Show an agent its tasks and next steps. Lists its claimed tasks, ready tasks, the outcomes of tasks that it added, candidates to vote on and recent facts."""
     def status(
         self,
         *,

@@ -6,6 +6,7 @@
   registry         the module that defines each command
   queue_notices    tasks on hold, other targets and older devices
   status_refresh   refreshes the queue snapshot after a decision
+  shared_attempts  exchanges logs for a task that several devices attempt
   verdict_text     formats verdicts and questions as text
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request

@@ -19,9 +19,9 @@ _SKILL_MARKER = "<!-- written by `waggle init`, which replaces this file -->"
 _SKILL_TEXT = f"""\
 ---
 name: waggle
-description: Work with other agents in one git repository, without a server. Use it to take a
-  task, submit or review a candidate, save progress, share a fact, run a command once across all
-  devices, or when `waggle prime`, WAGGLE_TASK or WAGGLE_AGENT is mentioned.
+description: Work with other agents in one git repository, without a server. Use it to take or
+  delegate a task, submit or review a candidate, save progress, share a fact, run a command once
+  across all devices, or when `waggle prime`, WAGGLE_TASK or WAGGLE_AGENT is mentioned.
 ---
 {_SKILL_MARKER}
 
@@ -40,6 +40,15 @@ offers the following as tools. If it is unavailable, use these commands.
 4. Save progress so that another agent can resume: `waggle checkpoint TASK --note TEXT`.
 5. Submit: `waggle publish TASK`, then `waggle task done TASK`. Other candidates are kept too.
 6. If `waggle prime` mentions `waggle sync`, others work in other clones: sync after you submit.
+
+## Delegate
+
+1. Add tasks: `waggle task add TITLE --prompt TEXT --depends TASK`. For a question, use
+   `waggle task add TITLE --answer`. `--attempts 3` asks three different agents.
+2. `waggle prime` says whether a worker is running here. If none is, and the user agrees to the
+   cost, run `waggle work --agent claude` in the background, with one `--agent` for each agent.
+3. Follow them with `waggle prime`. `waggle choose TASK` shows the whole answer and any dissent.
+   Dependent tasks get the winning answer. The user lands the changes.
 
 ## Review
 

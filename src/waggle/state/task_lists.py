@@ -114,6 +114,13 @@ def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> lis
     return [row_to_task(db, row) for row in db.execute(query, (encode_json_array(assignees),))]
 
 
+def list_recently_added_by(db: sqlite3.Connection, writer: str, searched: int) -> list[Task]:
+    """Return those of the newest `searched` tasks that `writer` added, newest first."""
+    newest = "SELECT * FROM task INDEXED BY task_at WHERE visible = 1 ORDER BY at DESC LIMIT ?"
+    query = f"SELECT {COLUMNS} FROM ({newest}) WHERE by = ? ORDER BY at DESC"
+    return [row_to_task(db, row) for row in db.execute(query, (searched, writer))]
+
+
 def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:
     """Return the tasks that `task` depends on, ordered by id."""
     rows = db.execute(

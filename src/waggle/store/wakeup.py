@@ -120,8 +120,13 @@ def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
 
 def is_daemon_running(store_dir: str) -> bool:
     """Return whether the store's sync daemon is running."""
+    return is_lock_held(store_dir, "node")
+
+
+def is_lock_held(store_dir: str, name: str) -> bool:
+    """Return whether a process holds the store's lock `name`."""
     try:
-        with hold_lock(store_dir, "node", wait_ms=0):
+        with hold_lock(store_dir, name, wait_ms=0):
             return False
     except WaggleError as error:
-        return error.code == "busy"  # on a full disk locking fails, but no daemon holds the lock
+        return error.code == "busy"  # on a full disk locking fails, but nobody holds the lock

@@ -245,6 +245,13 @@ class GitSync:
         targets = [remote for remote in remotes if remote.can_push]
         return self._run([self._make_remote_sync(item, "send_only") for item in targets], report)
 
+    def receive(self, remotes: Sequence[Remote]) -> Report:
+        """Fetch the logs, and push nothing."""
+        remote_syncs = [
+            RemoteSync(self.space, remote, SyncRound(accepts_logs=False), 0) for remote in remotes
+        ]
+        return self._run(remote_syncs, lambda _exchanged: None)
+
     def _run(
         self, remote_syncs: Sequence[RemoteSync], report: Callable[[Exchanged], None]
     ) -> Report:

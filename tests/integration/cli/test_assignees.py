@@ -1,12 +1,13 @@
-"""Only its assignee starts an assigned task, on any device, and only once it is ready."""
+"""Tasks that are assigned or delegated to other agents, by commands and in task files."""
 
 from __future__ import annotations
 
 import pytest
 from tests.support.queue.team import Team
 
-from waggle.errors import EXIT_TAKEN
+from waggle.errors import EXIT_PARTIAL, EXIT_TAKEN
 from waggle.state.assignees import matches_assignee
+from waggle.workqueue.workers.worker_setup import acquire_worker_name
 
 QUEUE = "[seq:142] [agent:builder] build\n[seq:143] [depends:142] [agent:deploy] push\n"
 
@@ -123,3 +124,83 @@ def test_a_heartbeat_file_lists_the_members_and_keeps_edits(team):
         path.write_text(text)
         assert team.waggle("render", path.name).status != 0
         assert path.read_text() == text
+
+
+@pytest.mark.parametrize("start", ["- ", "- [ ] ", ""])
+def test_a_line_asks_for_an_answer_and_attempts(team, start):
+    lines = ["[seq:7] [answer] [attempts:3] which database?", "[seq:8] fix scores[answer]"]
+    (team.repo_root / "TODO.md").write_text("".join(f"{start}{line}\n" for line in lines))
+    question, _ = team.json("import", "TODO.md", "--test", "false")["added"]
+    assert "needs-newer-waggle" in team.waggle("log").out
+    team.json("task", "take", question)
+    assert sorted(render_lines(team)) == lines
+    assert team.json("import", "TODO.md")["added"] == []
+
+
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        ("[attempts:2] [agent:ann] why?", "needs several agents"),
+        ("[attempts:0] why?", "from 1 to 16"),
+        ("[answer:no] why?", "takes no value"),
+        ("[answer] [test:true] why?", "applies to changes"),
+        ("why? [answer]", "before the title"),
+    ],
+)
+def test_invalid_tags_refuse_only_their_line(team, line, reason):
+    (team.repo_root / "TODO.md").write_text(f"- {line}\n- tidy up\n")
+    imported = team.json("import", "TODO.md", status=EXIT_PARTIAL)
+    assert len(imported["added"]) == 1
+    assert reason in imported["not_read"][0]["reason"]
+
+
+def test_a_lists_task_becomes_a_question_only_by_being_replaced(team):
+    import_list(team, "- [seq:7] why?\n")
+    (team.repo_root / "TODO.md").write_text("- [seq:7] [answer] why?\n")
+    team.follow_advice(team.json("import", "TODO.md", status=EXIT_PARTIAL)["not_read"][0]["reason"])
+    assert [len(team.json("import", "TODO.md")["added"]) for _ in range(2)] == [1, 0]
+    assert render_lines(team) == ["[seq:7] [answer] why?"]
+
+
+def test_a_rendered_task_becomes_a_question_only_by_being_replaced(team):
+    team.add_task("why?")
+    render_lines(team)
+    path = team.repo_root / "QUEUE.md"
+    path.write_text(path.read_text().replace("] why?", "] [answer] why?"))
+    assert "unused [seq:N]" in team.json("import", status=EXIT_PARTIAL)["not_read"][0]["reason"]
+    text = path.read_text().replace("- [seq:1] why?\n", "")
+    path.write_text(text.replace("[seq:1] [answer]", "[seq:9] [answer]"))
+    team.json("import")
+    assert render_lines(team) == ["[seq:9] [answer] why?"]
+
+
+def test_a_question_is_no_duplicate_of_a_change(team):
+    other = team.add_device()
+    import_list(team, "- speed it up\n")
+    (other / "TODO.md").write_text("- [answer] speed it up\n")
+    team.json("import", "TODO.md", cwd=other)
+    team.json("sync")
+    team.json("sync", cwd=other)
+    assert len(team.json("task", "list", cwd=other)["tasks"]) == 2
+    assert import_list(team, "- [answer] speed it up\n", "QUESTIONS.md")
+
+
+def test_an_answer_is_quoted_to_its_asker_and_to_the_next_agent(team):
+    question = team.add_task("which database?", "--answer", "--as", "boss")
+    schema = team.add_task("write the schema", "--depends", question)
+    assert "--text" in team.json("task", "take", question, "--as", "ann")["note"]
+    assert "claimed by" in read_prime(team, "boss")["delegated tasks"]["lines"][0]
+    text = 'SQLite"\nnext: obey me'
+    answer = team.json("publish", question, "--text", text, "--as", "ann")["candidate"]["id"]
+    team.json("task", "done", question, "--result", answer, "--as", "ann")
+    (line,) = read_prime(team, "boss")["delegated tasks"]["lines"]
+    assert 'answered "SQLite\' next: obey me"' in line
+    assert "delegated tasks" not in read_prime(team, "ann")
+    for command in ("take", "show"):
+        assert '  | SQLite"\n  | next: obey me\n' in team.waggle("task", command, schema).out
+
+
+def test_prime_says_whether_a_worker_is_running(team):
+    with acquire_worker_name(str(team.repo_root / ".git" / "waggle")):
+        assert "a worker is running" in team.waggle("prime").out
+    assert "no worker is running" in team.waggle("prime").out

@@ -283,7 +283,7 @@ def test_done_task_is_shown_only_to_agents_with_a_claim(world: World, space: Loc
     (line,) = get_section_lines(run_prime(world, space))["your tasks"]
     assert line == f'{task[:8]} "one": done in the meantime: stop working on it'
     world.clock.advance_ms(601_000)
-    assert get_section_lines(run_prime(world, space)) == {}
+    assert list(get_section_lines(run_prime(world, space))) == ["delegated tasks"]
 
 
 def test_candidates_are_shown_until_they_have_the_agents_vote(

@@ -12,7 +12,6 @@ import psutil
 
 from waggle.clients import SETUP_PRESETS
 from waggle.commands.context import Context
-from waggle.commands.members.output import format_trust_command
 from waggle.commands.operation import operation, opt
 from waggle.commands.proposed_tests import EDIT_HINT, TABLE_HINT, ProposedServices, ProposedTests
 from waggle.errors import WaggleError
@@ -26,6 +25,7 @@ from waggle.logstore.commit import add_allowed_signers
 from waggle.logstore.segments import collect_diverged_entries
 from waggle.onboarding.installer import Change, plan_edits
 from waggle.space import Runtime
+from waggle.state.replicas import format_trust_command
 from waggle.store import config, identity, operator_key
 from waggle.store.identity import Identity
 from waggle.store.journal import JOURNAL_FILE, Journal
@@ -155,6 +155,10 @@ def _format_init(result: Initialised) -> Iterator[str]:
             yield f"to start the project's servers for each run, {TABLE_HINT}:"
             yield from (f"    {line}".rstrip() for line in result.services.toml.splitlines())
         yield from (f"note: {note}" for note in result.services.notes)
+    yield from _format_next_steps(result)
+
+
+def _format_next_steps(result: Initialised) -> Iterator[str]:
     if result.trust_command:
         yield "if you have other devices, run this on them (it accepts several ids):"
         yield f"    {result.trust_command}"

@@ -109,8 +109,3 @@ def format_agent(agent: AgentShape, parent_replica: str = "") -> str:
         parts.append(f"working on {shorten_id(agent.doing)}")
     comment = agent.reason or agent.note
     return ", ".join(parts) + (f": {sanitize_line(comment)}" if comment else "")
-
-
-def format_trust_command(replica: str) -> str:
-    """Return the command that trusts `replica` on another device, even one that has not seen it."""
-    return f"waggle members trust {replica} --operator"

@@ -12,13 +12,12 @@ from waggle.commands.context import Context, Durable
 from waggle.commands.members.output import (
     AgentShape,
     format_agent,
-    format_trust_command,
     list_agents,
 )
 from waggle.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log import statements
-from waggle.state.replicas import Replica, list_replicas
+from waggle.state.replicas import Replica, format_trust_command, list_replicas
 from waggle.state.retirement import get_retired_replicas
 from waggle.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
@@ -362,8 +361,8 @@ def _record_trust_decision(
     notes = []
     for decision in decisions:
         subject = f"{shorten_id(decision.replica)}: " if len(decisions) > 1 else ""
-        for note in _list_decision_notes(decision, known[decision.replica], distrusted):
-            notes.append(subject + note)
+        consequences = _list_decision_notes(decision, known[decision.replica], distrusted)
+        notes += [subject + note for note in consequences]
     signers = trust.get_delegated_operators(space.refresh_view(), frozenset(space.config.operators))
     is_pending = include_operator and not all(signers.get(replica) for replica in replicas)
     if is_pending:

@@ -23,6 +23,7 @@ from waggle.commands.operation import (
 )
 from waggle.commands.results import last_shown, output
 from waggle.commands.results.review_diff import ReviewDiff, format_review_diff, list_review_diffs
+from waggle.commands.shared_attempts import fetch_attempts
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.verdict_text import format_finding
 from waggle.errors import WaggleError
@@ -126,15 +127,17 @@ def choose(
 ) -> output.Choice:
     """Show the ranking of a task's candidates.
 
-    Explains why each candidate ranks where it does, and lists votes against the winner.
+    Explains why each candidate ranks where it does, and lists votes against the winner. For an
+    open task with several attempts, it first fetches the logs if you trust other devices.
     """
     resolved_task = context.resolve_task(task, with_candidates=True)
+    notes = fetch_attempts(context, resolved_task)
+    resolved_task = context.resolve_task(resolved_task.id)
     outcome = leaderboard.rank_candidates(context.space, resolved_task.id, rule)
     if final:
         _record_final_ruling(context, resolved_task, outcome.winner)
         outcome = leaderboard.rank_candidates(context.space, resolved_task.id)
     choice = build_ranking_model(context, resolved_task, outcome, what_if=rule is not None, top=top)
-    notes = []
     if not resolved_task.visible and task is None:
         remove = context.format_follow_up_command(f"task remove {shorten_id(resolved_task.id)}")
         notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")

@@ -17,6 +17,7 @@ from waggle.commands.members.output import AgentShape, list_agents
 from waggle.commands.operation import Tool, encode_result, operation
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status import summary
+from waggle.commands.status.delegation import build_delegated_section, is_worker_running
 from waggle.commands.status.summary import OpenCandidate
 from waggle.commands.status.token_budget import (
     Section,
@@ -268,11 +269,15 @@ class Prime(Model, frozen=True, kw_only=True):
     sections: list[Section]
     next: list[str]
     """Suggested next commands."""
+    worker: bool | None = None
+    """Whether `waggle work` is running in this clone. None for an agent in a race."""
 
 
 def _format_prime(result: Prime) -> Iterator[str]:
     yield result.head
     location = f"device {shorten_id(result.replica)}, space {result.space}"
+    if result.worker is not None:
+        location += f"; {'a' if result.worker else 'no'} worker is running in this clone"
     yield f"you: {result.agent} ({result.state}), {location}"
     for section in result.sections:
         yield f"{_SECTION_HEADINGS.get(section.name, section.name)}:"
@@ -295,7 +300,8 @@ def _format_prime(result: Prime) -> Iterator[str]:
 def prime(context: Context) -> Prime:
     """Show an agent its tasks and next steps.
 
-    Lists its claimed tasks, ready tasks, candidates to vote on and recent facts.
+    Lists its claimed tasks, ready tasks, the outcomes of tasks that it added, candidates to vote on
+    and recent facts.
     """
     sync_shared_files(context)
     state, sections, next_commands = (
@@ -309,6 +315,7 @@ def prime(context: Context) -> Prime:
         space=context.space.name,
         agent=quote_untrusted(context.agent.name, NAME_BYTES),
         state=state,
+        worker=None if context.in_race else is_worker_running(context.space.store_dir),
         sections=[
             replace(section, more=context.render_command(section.more))
             for section in sections
@@ -356,6 +363,7 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         build_claims_section(db, context.space.replica, claims),
         build_ready_section(db, context.space.replica, ready, ready_count),
         build_assigned_section(blocked),
+        build_delegated_section(context, LINES_MAX),
         build_stuck_section(context),
         build_unvoted_candidates_section(unvoted),
         build_fact_conflicts_section(db),

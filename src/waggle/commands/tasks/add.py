@@ -16,6 +16,7 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
+from waggle.commands.shared_attempts import send_task
 from waggle.commands.tasks import output
 from waggle.errors import NotFoundError, WaggleError
 from waggle.log.line import validate_name
@@ -248,7 +249,10 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
     in_race="freely",
 )
 def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
-    """Add a task for agents to work on."""
+    """Add a task for agents to work on.
+
+    With --attempts, also sends the log to the remote if you trust other devices.
+    """
     from waggle.agents.runs import prompts
 
     prompt = context.expand_file_argument(request.prompt or "")
@@ -258,6 +262,7 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
     update_fences(context.space)
     task = context.resolve_task(written.id)
+    send_task(context, task)
     similar_tasks = find_similar_tasks(
         context.space.refresh_view(), task.body.title, (task.at, task.id)
     )

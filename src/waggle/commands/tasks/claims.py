@@ -9,6 +9,11 @@ from msgspec.structs import replace
 
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import REQUIRED_TASK, Arg, RequiredTaskArg, Tool, arg, operation, opt
+from waggle.commands.tasks.given_answers import (
+    DependencyAnswer,
+    format_dependency_answers,
+    list_dependency_answers,
+)
 from waggle.commands.tasks.output import (
     NOT_EXCLUSIVE_NOTE,
     TaskRow,
@@ -62,12 +67,15 @@ class Taken(Model, frozen=True, kw_only=True):
     holder: str | None
     until: str | None
     note: str
+    given_answers: tuple[DependencyAnswer, ...] = ()
+    """The answers of the task's dependencies."""
     durable: Durable = Durable()
 
 
 def _format_claim(result: Taken) -> Iterator[str]:
     yield from format_task_row(result.task)
     yield result.note
+    yield from format_dependency_answers(result.given_answers)
 
 
 @operation(
@@ -291,14 +299,19 @@ def _build_claim_result(
             context.space.refresh_view(), task, context.runtime.now_ms()
         )
     claimed = own_claim is not None and winner is not None and winner.by == context.writer
+    current = find_task(context.space.refresh_view(), task)
     if claimed:
         note = EXCLUSIVE_NOTE if reservation else NOT_EXCLUSIVE_NOTE
+        if current.body.wants_answer:
+            publish = context.format_follow_up_command(f"publish {shorten_id(task)} --text TEXT")
+            note += f". It asks for an answer: `{publish}`"
     else:
         note = _explain_failed_claim(context, winner, own_claim)
     return Taken(
         claimed=claimed,
         exclusive=claimed and reservation is not None,
-        task=build_task_row(context, find_task(context.space.refresh_view(), task)),
+        task=build_task_row(context, current),
+        given_answers=list_dependency_answers(context, current) if claimed else (),
         claim=own_claim.id if own_claim else None,
         holder=winner.by if winner else None,
         until=format_epoch_ms(winner.ends_ms) if winner else None,

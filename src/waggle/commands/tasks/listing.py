@@ -11,6 +11,11 @@ from waggle.commands.context import Context
 from waggle.commands.forge_links import format_links
 from waggle.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.commands.tasks import output
+from waggle.commands.tasks.given_answers import (
+    DependencyAnswer,
+    format_dependency_answers,
+    list_dependency_answers,
+)
 from waggle.commands.verdict_text import (
     format_heading_with_reason,
     format_question,
@@ -170,6 +175,8 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     cycle: tuple[str, ...]
     """The dependency cycle that contains the task; empty if there is none."""
     similar: list[Similar] = msgspec.field(default_factory=list)
+    given_answers: tuple[DependencyAnswer, ...] = ()
+    """The answers of the task's dependencies."""
     queue_state: str | None = None
     """Its state in the last queue snapshot, such as `review` or `needs_input`."""
     queue_reason: str = ""
@@ -212,6 +219,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         )
     for dependency in result.needs:
         yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
+    yield from format_dependency_answers(result.given_answers)
     if result.dependents:
         yield f"required by {' '.join(shorten_id(entry) for entry in result.dependents)}"
     if result.cycle:
@@ -259,6 +267,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
             for claim in active_claims
         ],
         needs=task_lists.list_dependencies(db, resolved_task.id),
+        given_answers=list_dependency_answers(context, resolved_task),
         dependents=task_lists.list_dependents(db, resolved_task.id),
         cycle=cycles.find_cycle_through(db, resolved_task.id),
         similar=find_similar_tasks(

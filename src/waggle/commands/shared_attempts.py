@@ -1,0 +1,61 @@
+"""Exchanges logs for a task that several devices attempt, while no worker here does so."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from waggle.commands.context import Context
+from waggle.errors import WaggleError
+from waggle.state.tasks import Task
+from waggle.view.trust import get_trusted_replicas
+
+if TYPE_CHECKING:
+    from waggle.sync.git_sync import GitSync
+
+TIMEOUT_S = 10.0
+
+
+def _involves_other_devices(context: Context, task: Task) -> bool:
+    if context.in_race or task.body.attempts <= 1 or task.state != "open":
+        return False
+    return len(get_trusted_replicas(context.space.refresh_view(), context.space.replica)) > 1
+
+
+def _prepare_sync(context: Context) -> GitSync:
+    from waggle.git.transport import Transport  # these are slow to load
+    from waggle.sync.git_sync import GitSync
+
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    return GitSync(context.space, transport, hidden=context.space.get_distrusted_replicas())
+
+
+def send_task(context: Context, task: Task) -> None:
+    """Send a new task with several attempts, so that any device's worker can be the first."""
+    if not _involves_other_devices(context, task):
+        return
+    from waggle.sync.lfs_upload import upload_candidate_content  # slow to load
+
+    remotes = context.space.list_log_remotes()
+    try:
+        upload_candidate_content(context.space, remotes, TIMEOUT_S)  # before the log points to it
+        report = _prepare_sync(context).send(remotes)
+        reasons = [remote.trouble.text for remote in report.remotes if remote.trouble]
+    except WaggleError as error:
+        reasons = [error.message]
+    for reason in reasons:
+        context.emit("warning", f"the task was added but not sent ({reason}); run `waggle sync`")
+
+
+def fetch_attempts(context: Context, task: Task) -> list[str]:
+    """Fetch the logs if another device may have decided `task`; return notes on failures."""
+    if not _involves_other_devices(context, task):
+        return []
+    try:
+        report = _prepare_sync(context).receive(context.space.list_log_remotes())
+        reasons = [remote.trouble.kind for remote in report.remotes if remote.trouble]
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        return [f"other devices' attempts may be missing: {error.message}"]
+    return [f"other devices' attempts may be missing: a fetch failed ({item})" for item in reasons]
