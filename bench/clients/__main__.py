@@ -20,7 +20,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import memory, modes, pair_review, skill, steering, work_queue
+from bench.clients import answers, memory, modes, pair_review, skill, steering, work_queue
 from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import (
@@ -197,6 +197,7 @@ def main() -> None:
         work_queue.write_section(programs, args.out)
         pair_review.write_section(programs, args.out)
         steering.write_section(programs, args.out)
+        answers.write_section(programs, args.out)
     print(f"wrote {args.out}")
 
 

@@ -51,6 +51,21 @@ class Team(InProcessWorkspace):
         self.devices[clone] = replica
         return clone
 
+    def set_online(self, device, *, is_online):
+        """Cut off `device` from the remote, or connect it again. The remote's URL stays."""
+        for key, program in (
+            ("uploadpack", "git-upload-pack"),
+            ("receivepack", "git-receive-pack"),
+        ):
+            self.git(
+                "config", f"remote.origin.{key}", program if is_online else "false", cwd=device
+            )
+
+    def sync_all(self):
+        """Give every device the entries of all others."""
+        for device in [*self.devices] * 2:
+            self.json("sync", cwd=device)
+
     def add_task(self, title, *args, cwd=None):
         return self.json("task", "add", title, *args, cwd=cwd)["task"]["id"]
 

@@ -1,0 +1,47 @@
+"""Reading answers and votes from a final message."""
+
+import pytest
+
+from waggle.clients.output.answer_text import Answer, AnswerVote, parse_answer, parse_votes
+from waggle.clients.output.final_message import MESSAGE_CHARS_MAX, FinalMessage
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ("**ANSWER:** B\r\n\r\n**CONFIDENCE:** 80%\r\n", Answer("B", 80)),
+        ("\x1b[1mB\x1b[0m\nCONFIDENCE: 0", Answer("B", 0)),
+        ("CONFIDENCE: 100", Answer("", 100)),
+    ],
+)
+def test_markers_are_not_part_of_an_answer(message, expected):
+    assert parse_answer(message) == expected
+
+
+@pytest.mark.parametrize(
+    "message",
+    ["Because.\nANSWER: B", "B\nCONFIDENCE: 101", "```\nCONFIDENCE: 5\n```", "  indented\n\ttab"],
+)
+def test_everything_else_is(message):
+    assert parse_answer(message) == Answer(message)
+
+
+def test_a_streamed_message_is_kept_whole():
+    message = FinalMessage(has_events=True, streams_pieces=True, reply_end="(?!)")
+    pieces = [letter * MESSAGE_CHARS_MAX for letter in "abc"]
+    for piece in pieces:
+        message.add_message(piece)
+    assert message.model_message == "".join(pieces)
+
+
+def test_votes_are_read_in_any_order_and_style():
+    votes = parse_votes("Hm.\n- **Vote 2: down** - `x` is slow\nVOTE 1: UP\n> VOTE 1: DOWN", 2)
+    assert votes == [AnswerVote(approves=True, reason=""), AnswerVote(False, "`x` is slow")]  # noqa: FBT003
+
+
+@pytest.mark.parametrize(
+    "message", ["", "VOTE 2: UP", "VOTE 1: UPHILL", "VOTE 1: UP\nVOTE 1: DOWN"]
+)
+def test_an_unclear_ballot_is_refused(message):
+    with pytest.raises(ValueError, match="1"):
+        parse_votes(message, 1)
