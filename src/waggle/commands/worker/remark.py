@@ -249,6 +249,13 @@ def _revise_candidate(
     leaderboard.require_candidate_files(context.space, old)
     leaderboard.require_base_commit(context.space, task)
     origin = candidates.get_origin(context.space.refresh_view(), candidate_id)
+    if task.body.wants_answer:
+        raise WaggleError(
+            "invalid",
+            "an answer cannot be sent back to its agent; nothing was started",
+            f"To ask again with your comment, run `waggle task edit {shorten_id(task.id)} --note "
+            "TEXT`, and then `waggle work`.",
+        )
     if origin.commit is None:
         raise WaggleError(
             "invalid",
