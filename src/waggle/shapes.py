@@ -16,6 +16,7 @@ from waggle.agents.races.race import Failure
 from waggle.agents.races.running import RunningAgent
 from waggle.audit import Audit, Fork, Problem
 from waggle.clients.output.transcript_render import Passage
+from waggle.commands.answer_text import AnswerShape, AnswerVote, TaskAnswers
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis
@@ -95,6 +96,7 @@ from waggle.commands.race.message import SentMessage
 from waggle.commands.race.output import RunShape
 from waggle.commands.race.stop import StoppedRace
 from waggle.commands.race.transcript import Transcript
+from waggle.commands.results.answer_decisions import AnswerConsequences
 from waggle.commands.results.apply import AppliedShape, Difference
 from waggle.commands.results.approve import Approvals, Decision, Rejected
 from waggle.commands.results.check import Checked, CheckShape
@@ -225,6 +227,9 @@ __all__ = [
     "AgentShape",
     "AgentStop",
     "Answer",
+    "AnswerConsequences",
+    "AnswerShape",
+    "AnswerVote",
     "Answered",
     "AnswersUsed",
     "AppliedShape",
@@ -457,6 +462,7 @@ __all__ = [
     "TargetSeen",
     "TaskAdd",
     "TaskAdded",
+    "TaskAnswers",
     "TaskBound",
     "TaskClaim",
     "TaskDependency",

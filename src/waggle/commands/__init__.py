@@ -7,6 +7,9 @@
   queue_notices    tasks on hold, other targets and older devices
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
+  answers          collects the answers to a task
+  answer_status    which tasks are answered or on hold
+  answer_text      their result type, and its text
   verdict_text     formats verdicts and questions as text
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.commands.answer_status import update_cached_tasks
 from waggle.space import LocalSpace
 from waggle.state.branch import list_replicas_with_older_rules
 from waggle.state.retirement import get_retired_replicas
@@ -27,27 +29,36 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     title: str
     why: str
     """The reason, and the commands that resolve it."""
+    done: bool = False
+    """Whether it has an answer, so that `why` reports a conflict and not a hold."""
 
 
 def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
     """Return a notice for each task in `reasons` that is still wanted."""
+    reader = AnswerReader(space)
     return tuple(
-        QueueNotice(task=task.id, title=task.body.title, why=reasons[task.id])
+        QueueNotice(
+            task=task.id,
+            title=task.body.title,
+            why=reasons[task.id],
+            done=reader.read_decision(task).chosen is not None,
+        )
         for task in list_tasks_by_id(space.refresh_view(), reasons)
         if task.visible and task.state != "dropped"
     )
 
 
 def load_cached_notices(space: LocalSpace) -> tuple[QueueNotice, ...]:
-    """Return the notices of every target's last snapshot."""
-    tasks = status_cache.load_tasks(space.store_dir)
+    """Return the notices of every target's last snapshot, and the current ones of answers."""
+    tasks = update_cached_tasks(space, status_cache.load_tasks(space.store_dir))
     return build_notices(space, {task: item.notice for task, item in tasks.items() if item.notice})
 
 
 def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
     """Yield each of `notices` with its whole reason."""
     for notice in notices[:NOTICES_SHOWN_MAX]:
-        yield f"on hold  task {shorten_id(notice.task)} {sanitize_line(notice.title, 50)}"
+        label = "conflict" if notice.done else "on hold"
+        yield f"{label:<8} task {shorten_id(notice.task)} {sanitize_line(notice.title, 50)}"
         yield f"  {sanitize_line(notice.why, len(notice.why))}"
     if len(notices) > NOTICES_SHOWN_MAX:
         yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"

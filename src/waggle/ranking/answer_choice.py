@@ -47,6 +47,8 @@ class AnswerDecision(Struct, frozen=True):
     """Why the task stays open until a person or its voters act, with the next step."""
     conflict: str = ""
     """How devices have acted on different answers, with the next step."""
+    in_review: BallotCandidate | None = None
+    """The answer that would be chosen if the task needed no approval."""
 
 
 def is_answer(candidate: BallotCandidate) -> bool:
@@ -91,7 +93,8 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
             return AnswerDecision(answers, answer)
     choices = _list_choices(evidence)
     if hold := _explain_hold(evidence, choices):
-        return AnswerDecision(answers, hold=hold)
+        in_review = choices[0] if choices and evidence.needs_approval else None
+        return AnswerDecision(answers, hold=hold, in_review=in_review)
     if not choices:
         return AnswerDecision(answers)
     relied_on = [choice for choice in choices if choice.id in evidence.relied_on_by]

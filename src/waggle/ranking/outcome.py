@@ -55,6 +55,7 @@ ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
 _ON_BRANCH_REASON = "it is on waggle/next, and other changes are based on it"
 _DECIDED_REASON = "the task's designated voters approved it"
+_TRUST_REASON = "the next candidate is from a device that is not trusted here"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
 
 
@@ -325,7 +326,7 @@ def _build_ranked_candidate(
     if other.rejected is not None or candidate.ruled != other.ruled:
         by, reason = (
             "ruling",
-            "the operator chose this change or ruled out the next candidate",
+            "the operator chose this candidate or ruled out the next candidate",
         )
         if other.rejected is not None:
             by, reason = NEXT_REJECTED, "the next candidate is rejected"
@@ -333,8 +334,23 @@ def _build_ranked_candidate(
     if candidate.id in decided and other.id not in decided:
         reason = _DECIDED_REASON
         return Place(rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason)
+    return _place_by_scores(stages, scores, rank, candidate, other)
+
+
+def _place_by_scores(
+    stages: Sequence[Stage],
+    scores: Sequence[Scores],
+    rank: int,
+    candidate: BallotCandidate,
+    other: BallotCandidate,
+) -> Place:
+    """Return the place of `candidate`, with the first stage that ranks it above `other`."""
     for stage, score in zip(stages, scores, strict=True):
         if score.keys[candidate.id] != score.keys[other.id]:
+            if stage.rule.name == "checks" and is_untrusted(other) and not is_untrusted(candidate):
+                return Place(
+                    rank=rank, candidate=candidate, by="trust", explain=lambda: _TRUST_REASON
+                )
             explain = partial(_format_score_comparison, score, candidate, other)
             return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
     same = candidate.result == other.result

@@ -261,7 +261,8 @@ def _score_by_agreement(
     return Scores(
         keys,
         lambda candidate: (
-            f"{format_count(counts[candidate.id], 'candidate')} with this change"
+            f"{format_count(counts[candidate.id], 'candidate')} with this "
+            + ("change" if candidate.commit else "content")
             + (f", {similarity.describe(candidate)}" if similarity.keys[candidate.id] else "")
         ),
     )

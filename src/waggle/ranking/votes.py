@@ -204,16 +204,24 @@ class Opinion(Struct, frozen=True):
     reason: str
 
 
+_SELECT_OPINIONS = f"""SELECT c.text, v.text, vote.score, vote.reason FROM vote
+  {build_name_join_sql("v", "vote.voter")} {build_name_join_sql("c", "vote.candidate")}
+  WHERE vote.candidate IN {build_name_id_sql("SELECT value FROM json_each(?)")} AND counted"""
+
+
 def list_votes_with_reasons(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[Opinion]:
     """Return the votes on some candidates that give a reason, lowest score first."""
     rows = db.execute(
-        f"""SELECT c.text, v.text, vote.score, vote.reason FROM vote
-        {build_name_join_sql("v", "vote.voter")} {build_name_join_sql("c", "vote.candidate")}
-        WHERE vote.candidate IN {build_name_id_sql("SELECT value FROM json_each(?)")}
-          AND counted AND score <> 50 AND reason <> ''
+        f"""{_SELECT_OPINIONS} AND score <> 50 AND reason <> ''
         ORDER BY score, vote.at, v.text LIMIT ?""",
         (encode_json_array(candidate_ids), LISTED_VOTES_MAX),
     )
+    return [Opinion(*row) for row in rows]
+
+
+def list_counted_votes(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[Opinion]:
+    """Return all votes on some candidates, except those of their own authors."""
+    rows = db.execute(_SELECT_OPINIONS, (encode_json_array(candidate_ids),))
     return [Opinion(*row) for row in rows]
 
 

@@ -52,8 +52,8 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
 ANSWER_USE_FOLD = AnswerUseFold()
 
 
-def find_relying_task(db: sqlite3.Connection, answer: str, trusted: Iterable[str]) -> str | None:
-    """Return a task whose landed change or started effect is based on `answer`, if there is one."""
+def list_relying_tasks(db: sqlite3.Connection, answer: str, trusted: Iterable[str]) -> list[str]:
+    """Return the tasks whose landed change or started effect is based on `answer`."""
     uses: list[tuple[str, str]] = db.execute(
         "SELECT DISTINCT task, text_hash FROM answer_use WHERE candidate = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY task",
@@ -61,9 +61,10 @@ def find_relying_task(db: sqlite3.Connection, answer: str, trusted: Iterable[str
     ).fetchall()
     # A landing without an outcome counts, because it may have succeeded.
     landings = read_landing_records(db, trusted) if uses else {}
+    relying = []
     for task, text_hash in uses:
         hashes = candidates.read_text_hashes(db, task)
         changes = [change for change, digest in hashes.items() if digest == text_hash]
         if not text_hash or any(map(landings.get, changes)):
-            return task
-    return None
+            relying.append(task)
+    return relying

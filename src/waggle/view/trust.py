@@ -396,6 +396,11 @@ def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[
     return invited.union((own_replica,), trusted)
 
 
+def format_trust_command(replica: str) -> str:
+    """Return the command that trusts `replica` on another device, even one that has not seen it."""
+    return f"waggle members trust {replica} --operator"
+
+
 def get_last_decision_time(db: sqlite3.Connection, replica: str) -> int:
     """Return the time of the last trust decision on `replica` in milliseconds, or 0."""
     return query_int(db, "SELECT max(made) FROM decree WHERE replica=?", replica)

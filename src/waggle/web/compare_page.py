@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle import system
+from waggle.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.commands.context import Context
 from waggle.commands.results import choose, lookup
 from waggle.commands.results.apply import resolve_candidate_revision
@@ -105,10 +106,12 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     task = context.resolve_task(request.path["task"])
     outcome = leaderboard.rank_candidates(context.space, task.id)
     agent_question = need.why if (need := _find_need(request, task, "input")) else ""
-    if not outcome.places:
-        return _build_page_without_candidates(context, task, agent_question)
-    groups = _group_identical_candidates(outcome)
     names_hidden = request.get_query_param("names") == "no"
+    if task.body.wants_answer and names_hidden:
+        return _build_blind_answers_page(context, task)
+    if task.body.wants_answer or not outcome.places:
+        return _build_details_page(context, task, agent_question)
+    groups = _group_identical_candidates(outcome)
     if names_hidden:
         groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
     columns = result_matrix.build_columns(_iter_test_outcomes(context, groups), len(groups))
@@ -134,6 +137,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "outcome": None if names_hidden else outcome,
             "names_hidden": names_hidden,
             "rows": rows,
+            "untrusted": list_untrusted_devices(ranked),
             "matrix": test_matrix,
             "tooltip_rows": tooltip_rows,
             "paths": {
@@ -533,7 +537,7 @@ def _parse_comment_anchor(
     )
 
 
-# --- tasks without candidates --------------------------------------------------------------------
+# --- tasks with answers, or without any candidates -----------------------------------------------
 
 
 class FailedAttempt(Struct, frozen=True, kw_only=True):
@@ -546,7 +550,16 @@ class FailedAttempt(Struct, frozen=True, kw_only=True):
     output: str
 
 
-def _build_page_without_candidates(context: Context, task: Task, question: str) -> PageView:
+def _build_blind_answers_page(context: Context, task: Task) -> PageView:
+    return PageView(
+        template="blind_answers.html",
+        title=task.body.title,
+        nav="tasks",
+        values={"task": task, "answers": build_task_answers(context.space, task, blind=True)},
+    )
+
+
+def _build_details_page(context: Context, task: Task, question: str) -> PageView:
     attempts = [
         FailedAttempt(
             agent=item["agent"],

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from waggle.agents.races import race_status
 from waggle.agents.races.running import list_running_agents
+from waggle.commands.answer_status import list_latest_answers, update_cached_tasks
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
@@ -19,6 +20,7 @@ from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.results.review_diff import read_review_diff
 from waggle.commands.status.attention import Needs
+from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.commands.tasks.listing import task_list
 from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.log.entry import format_writer
@@ -42,6 +44,8 @@ CARDS_MAX = 100
 ROWS_MAX = 200
 DIFFS_MAX = 50
 """The overview shows the test diffs of this many candidates in review."""
+ANSWERED_MAX = 5
+"""The overview shows the answers to this many tasks."""
 SIZED_MAX = 100
 """The maximum number of candidates on the integration branch whose size is shown."""
 
@@ -74,6 +78,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "headline": _format_headline(request.needs, summary, pull_requests),
             "pull_requests": pull_requests,
             "needs": request.needs,
+            "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
             "pending": [
                 need
                 for need in request.needs.waits
@@ -180,10 +185,14 @@ def _iter_task_states(
     context: Context, request: PageRequest
 ) -> Iterator[tuple[str, str, str, str]]:
     """Yield the state, id, title and status note of each task, preferring the workers' view."""
-    cached_tasks = status_cache.load_tasks(context.space.store_dir)
+    cached_tasks = update_cached_tasks(
+        context.space, status_cache.load_tasks(context.space.store_dir)
+    )
     rows = task_list(context, all_=True, limit=5 * CARDS_MAX).tasks
     titles = {row.id: row.title for row in rows}
-    awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}
+    awaiting_decision = {
+        row.task for row in request.needs.waits if row.kind not in {"review", "answers"}
+    }
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
     running = describe_running_tasks(list_running_agents(context.space))
     for row in rows:

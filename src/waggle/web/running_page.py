@@ -41,6 +41,7 @@ def add_running_agents(
     agents = list_running_agents(context.space, task.id)
     values = {
         "running_agents": agents,
+        "wants_answer": task.body.wants_answer,
         "running_details": _describe_agents(agents),
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
         "is_stopped": steering.list_stops(
@@ -99,6 +100,7 @@ def _read_news(
         "omitted": len(raw) - len(page.passages),
         "offset": offset,
         "work": work,
+        "wants_answer": task.body.wants_answer,
         "diff_lines": patch[:DIFF_BYTES_MAX].decode(errors="replace").split("\n"),
         "is_diff_cut": len(patch) > DIFF_BYTES_MAX,
     }

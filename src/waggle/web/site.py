@@ -16,6 +16,7 @@ from msgspec import Struct
 from waggle import system
 from waggle.api.space import Space
 from waggle.commands import verdict_text
+from waggle.commands.answer_text import format_untrusted_devices
 from waggle.commands.context import Context
 from waggle.commands.forge_links import list_state_labels, read_forge_links
 from waggle.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
@@ -111,6 +112,7 @@ class Site:
             format_agreement=finding_text.format_agreement,
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
+            format_untrusted_devices=format_untrusted_devices,
             list_choices=finding_text.list_choices,
         )
 

@@ -91,7 +91,7 @@ def test_what_cannot_work_is_refused_before_anything_starts(workspace: Workspace
     task = publish_candidates(workspace, {"ann": RED}, f"ports = [{APPLICATION_PORT}]\n")
     workspace.json("publish", task, "--text", "an answer", "--as", "bob")
     workspace.write({".waggle.toml": f'[try]\nrun = "serve"\nport = {APPLICATION_PORT}\n'})
-    assert "not a commit" in workspace.expect_error("try", "ann", "bob")[1]["message"]
+    assert "is text" in workspace.expect_error("try", "ann", "bob")[1]["message"]
     _, error = workspace.expect_error("try", "ann", env={"WAGGLE_SANDBOX": "none"})
     assert "does not contain {port}" in error["message"]
     assert workspace.expect_error("try", "ann")[1]["code"] == "invalid"

@@ -14,7 +14,7 @@ from waggle.ranking import answer_choice, outcome
 from waggle.ranking.answer_choice import ANSWER_FILE, AnswerDecision, AnswerEvidence, is_answer
 from waggle.ranking.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.state import voters
-from waggle.state.answers import find_relying_task
+from waggle.state.answers import list_relying_tasks
 from waggle.state.branch import read_first_choices
 from waggle.state.fields import get_task_state_candidate, is_bookkeeping
 from waggle.state.tasks import Task, list_tasks_by_id, read_task_fields
@@ -141,8 +141,8 @@ class AnswerReader:
         relied_on_by = {}
         if len(choices) > 1:
             for choice in choices:
-                if relying := find_relying_task(self._db, choice, self._trusted):
-                    relied_on_by[choice] = relying
+                if relying := list_relying_tasks(self._db, choice, self._trusted):
+                    relied_on_by[choice] = relying[0]
         return AnswerEvidence(
             answers=tuple(
                 item

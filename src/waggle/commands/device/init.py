@@ -32,6 +32,7 @@ from waggle.store.journal import JOURNAL_FILE, Journal
 from waggle.utils.files import translate_write_errors
 from waggle.utils.model import Model
 from waggle.utils.sqlite import hold_lock
+from waggle.view.trust import format_trust_command
 
 UNSAFE_FILESYSTEMS = frozenset(
     {"nfs", "nfs4", "cifs", "smb", "smb2", "smb3", "smbfs", "9p", "afs", "afpfs", "ceph", "lustre",

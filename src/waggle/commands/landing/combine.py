@@ -75,6 +75,7 @@ def combine(
     )
     task = context.resolve_task(context.resolve_task_or_candidate(candidate_a.id)[0].id)
     for candidate in (candidate_a, candidate_b):
+        lookup.refuse_text(candidate, "nothing was merged")
         leaderboard.require_current_text(context.space, task.id, candidate.id, "nothing was merged")
         if candidate.commit is None or candidate.base is None:
             raise WaggleError(

@@ -29,6 +29,7 @@ from waggle.commands.queue_notices import (
     format_notices,
     format_other_targets,
 )
+from waggle.commands.results.lookup import load_candidate, refuse_text
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.test_config import load_or_create_work_settings
@@ -463,6 +464,7 @@ def _push_branch(
         planned = _build_branch_report(context, snapshot)
     else:
         candidate = context.resolve_candidate(candidate)
+        refuse_text(load_candidate(context, candidate), "nothing was pushed")
         task = get_task_id(context.space.refresh_view(), candidate)
         snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
         queued = snapshot.queue.tasks[task]

@@ -147,6 +147,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """The number of tasks that have yet to land on each other branch."""
     selector: str = ""
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+    has_only_answers: bool = False
+    """Whether every task asks for an answer, so that nothing can ever land."""
 
 
 def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
@@ -190,6 +192,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         notices=build_notices(space, snapshot.list_notices()),
         other_targets=count_tasks_of_other_targets(space, snapshot.target.name),
         selector=snapshot.target.selector,
+        has_only_answers={task.wants_answer for task in queue.tasks.values()} == {True},
     )
 
 
@@ -279,7 +282,7 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
         candidates = format_count(len(branch.results), "candidate")
         name, _ = get_queue_branches(branch.selector)
         yield f"{candidates} on {name}{verdicts}, {_format_test_state(branch)}"
-    elif not branch.stuck:
+    elif not branch.stuck and not branch.has_only_answers:
         yield f"nothing to land: {branch.onto} is up to date"
     if branch.already_failing:
         yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"

@@ -31,7 +31,14 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.view import pools, trust
-from waggle.view.trust import Admit, AdoptOperator, Distrust, Trust, TrustDecision
+from waggle.view.trust import (
+    Admit,
+    AdoptOperator,
+    Distrust,
+    Trust,
+    TrustDecision,
+    format_trust_command,
+)
 
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""

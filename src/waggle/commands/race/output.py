@@ -13,6 +13,14 @@ import msgspec
 
 from waggle.agents.events import format_run_status
 from waggle.agents.races.race import Failure
+from waggle.commands.answer_text import (
+    SUMMARY,
+    TaskAnswers,
+    format_answers,
+    format_next_step,
+    format_text,
+    format_untrusted_devices,
+)
 from waggle.commands.results.output import (
     CandidateShape,
     Choice,
@@ -103,16 +111,21 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """The project's slow test commands, unless the winner has passed them in order to land."""
     finding: RankingFinding = RankingFinding()
     """Whether the candidates agree, one is better, or they disagree, with the evidence."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
 
 
 def format_race(result: RaceResult) -> Iterator[str]:
     """Yield the lines of a race's summary."""
     yield ""
-    if result.choice.places:
+    if result.answers:
+        yield from format_answers(result.answers)
+    elif result.choice.places:
         yield from format_headline(result.choice, brief=True)
+        yield from _format_ranks(result)
+        yield from format_untrusted_devices(result.choice.untrusted)
     else:
         yield "the race produced no candidates"
-    yield from _format_ranks(result)
     yield from _format_incomplete_runs(result)
     if result.questions:
         yield from format_questions(result.task, result.questions)
@@ -147,6 +160,8 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
         yield _join_details(
             f"  {place.rank}  {name:<{name_width}}  {shorten_id(candidate.id)}  ", details
         )
+        text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
+        yield from (f"   {line}" for line in text)
         failed = failures.get(candidate.id)
         if failed and failed.failing:
             yield from _format_failing_tests(candidate, failed.failing)
@@ -223,7 +238,7 @@ def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
             text = " ".join(note_lines)
             is_question = "`waggle answer " in text  # Questions are never truncated.
             suffix = f": {sanitize_line(text, len(text) if is_question else 400)}" if text else ""
-            status = format_run_status(run.status)
+            status = format_run_status(run.status, wants_answer=bool(result.answers))
             yield f"  -  {sanitize_line(run.agent, 40)}  {status}{until}{suffix}"
 
 
@@ -236,6 +251,9 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
         yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
     if result.winner is None and not result.rivals:
         yield f"next: `waggle show {task}` shows what the agents reported"
+        return
+    if result.answers:
+        yield from format_next_step(result.answers)
         return
     if result.winner is None:
         best = result.choice.rivals[0]
@@ -265,6 +283,9 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
 
 def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
     """Yield commands that name candidates. A task's id would mean whichever leads by then."""
+    if result.winner and result.winner.commit is None:
+        yield f"next: `waggle diff {winner}` shows the winner"
+        return
     if choices := list_choices(result.finding):
         yield f"next: compare them with `waggle diff {' '.join(map(shorten_id, choices))}`"
         yield from (f"      {line}" for line in format_choices(result.finding, queued=False))

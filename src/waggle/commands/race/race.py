@@ -111,6 +111,7 @@ def _conclude_race(
         questions=questions,
         pending_slow_tests=() if task.body.wants_answer else race.settings.slow_commands,
         choice=choice,
+        answers=choice.answers,
         finding=outcome.finding,
         passed=winner is not None
         and bool(winner.checks.passed)

@@ -7,6 +7,7 @@ vote            `vote`
 choose          `choose`, `ruling` and `show`
 question        `question`, which breaks a tie
 approve         `approve` and `reject`
+answer_decisions  what they mean for an answer and its dependents
 apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
 last_shown      the leader that the user last saw

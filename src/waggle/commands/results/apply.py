@@ -12,16 +12,19 @@ from msgspec.structs import replace
 
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.runs.checkpointer import UnfinishedWork, find_unfinished_work
+from waggle.agents.runs.chosen_answers import read_answer_text
+from waggle.commands.answer_text import format_text
 from waggle.commands.context import Context
 from waggle.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
 from waggle.commands.results import last_shown
-from waggle.commands.results.lookup import load_candidate
+from waggle.commands.results.lookup import load_candidate, refuse_text
 from waggle.commands.results.output import format_sensitive_files
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.tasks.edit import EditRequest, task_done, task_edit
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
+from waggle.ranking.answer_choice import is_answer
 from waggle.ranking.ballot import BallotCandidate
 from waggle.shared_files.agent_edits import format_edits_diff
 from waggle.state import tasks
@@ -66,6 +69,8 @@ class Difference(Model, frozen=True, kw_only=True):
     """The author's edits to shared files, which are applied with the candidate."""
     unfinished: str = ""
     """Whose unfinished work this is, and as of when. `candidate` is then empty."""
+    texts: dict[str, str] = msgspec.field(default_factory=dict)
+    """If two candidates are compared, the whole text of each that is one, by id."""
 
 
 def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
@@ -89,6 +94,12 @@ def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
             "yet",
             "Run `waggle tasks` and specify another task.",
         )
+    if task.body.wants_answer:
+        raise WaggleError(
+            "not_found",
+            f"task {shorten_id(task.id)} has no answer that can be chosen",
+            f"`waggle show {shorten_id(task.id)}` lists its answers and says why.",
+        )
     best_id = shorten_id(outcome.places[0].candidate.id)
     raise WaggleError(
         "not_found",
@@ -99,6 +110,13 @@ def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
 
 
 def _format_diff(result: Difference) -> Iterator[str]:
+    for candidate, answer in result.texts.items():
+        yield f"answer {shorten_id(candidate)}"
+        yield from format_text(candidate, answer, None)
+    if result.texts.keys() >= {result.candidate, result.against}:
+        if result.texts[result.candidate] == result.texts[result.against]:
+            yield "the two texts are identical"
+        return
     if result.unfinished:
         yield f"! {sanitize_line(result.unfinished, 300)}"
     yield from format_sensitive_files(result.obeyed)
@@ -151,6 +169,7 @@ def diff(
     if (
         candidate
         and not candidate_id
+        and not requested_task.body.wants_answer
         and (work := _find_unfinished_work(context, requested_task, other))
     ):
         difference = _build_difference(context, work.base, work.commit, stat=stat, text=text)
@@ -165,18 +184,33 @@ def diff(
         last_shown.record_leader(context, task, selected.id)
     other_candidate = load_candidate(context, other, task) if other else None
     leaderboard.require_candidate_files(context.space, selected, other_candidate)
+    if other_candidate and (is_answer(selected) or is_answer(other_candidate)):
+        return _compare_texts(context, selected, other_candidate, stat=stat, text=text)
     revision = resolve_candidate_revision(context, selected)
     against = (
         resolve_candidate_revision(context, other_candidate) if other_candidate else selected.base
     )
-    if revision is None:
-        content = msgspec.json.decode(selected.content)
-        return Difference(candidate=selected.id, against="nothing", diff=str(content or ""))
+    if revision is None or is_answer(selected):
+        content = read_answer_text(context.space, selected)
+        return Difference(candidate=selected.id, against="nothing", diff=content)
     return replace(
         _build_difference(context, against, revision, stat=stat, text=text),
         candidate=selected.id,
         shared="" if other_candidate else format_edits_diff(context.space, selected.id),
     )
+
+
+def _compare_texts(
+    context: Context, first: BallotCandidate, second: BallotCandidate, *, stat: bool, text: bool
+) -> Difference:
+    """Return both candidates whole, because independent texts have few lines in common."""
+    pair = (first, second)
+    texts = {item.id: read_answer_text(context.space, item) for item in pair if is_answer(item)}
+    difference = Difference(candidate=first.id, against=second.id, diff=texts.get(first.id, ""))
+    for item in pair:
+        if item.id not in texts and (revision := resolve_candidate_revision(context, item)):
+            difference = _build_difference(context, item.base, revision, stat=stat, text=text)
+    return replace(difference, candidate=first.id, texts=texts)
 
 
 def _build_difference(
@@ -349,10 +383,11 @@ def apply(
     if undo:
         return _undo_apply(context, task)
     selected, notes = _select_candidate(context, task, candidate)
+    refuse_text(selected, "nothing was applied")
     if selected.commit is None:
         raise WaggleError(
             "invalid",
-            "cannot apply this candidate: it is text, not a change to files",
+            "cannot apply this candidate: its files are attachments, not a commit",
             f"Read it with `waggle diff {shorten_id(selected.id)}`.",
         )
     leaderboard.require_candidate_files(context.space, selected)

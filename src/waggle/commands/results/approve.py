@@ -9,9 +9,17 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import ReasonOpt, arg, operation
 from waggle.commands.results import last_shown, lookup
+from waggle.commands.results.answer_decisions import (
+    AnswerConsequences,
+    find_answer_to_approve,
+    find_consequences,
+    format_consequences,
+    require_answer,
+)
 from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.choose import (
     Ruled,
@@ -61,11 +69,22 @@ class Decision(Model, frozen=True, kw_only=True):
     waits_for: tuple[str, ...] = ()
     landed: str | None = None
     """Another candidate of the task that has landed, and stays until it is rejected."""
+    answer: AnswerConsequences | None = None
+    """What follows from the decision, if the task asks for an answer."""
 
 
 def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
     summary = lookup.load_candidate(context, candidate)
     task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
+    if task.body.wants_answer:
+        return Decision(
+            candidate=candidate,
+            task=task.id,
+            title=task.body.title,
+            agent=summary.name,
+            verdict=None,
+            answer=find_consequences(context.space, task),
+        )
     queued = (
         snapshot.tasks.get(task.id)
         if snapshot and _is_from_queue_worker(context, candidate)
@@ -115,6 +134,8 @@ class Approvals(Ruled, frozen=True, kw_only=True):
 def _format_approvals(result: Approvals) -> Iterator[str]:
     for decision in result.approved:
         yield _format_decision("approved", decision)
+        if decision.answer:
+            yield from format_consequences(decision.answer)
         if decision.landed:
             yield f"  {format_already_landed_warning(decision.landed)}"
         if decision.state == "waiting" and decision.waits_for:
@@ -209,7 +230,12 @@ def _resolve_candidates_to_approve(
         ballot = leaderboard.load_ballot(context.space, task.id)
         cached = status_cache.find_task(context.space.store_dir, task.id)
         is_held = cached is not None and cached.state == "waiting"
-        if is_held or any(_is_from_queue_worker(context, entry.id) for entry in ballot.candidates):
+        if task.body.wants_answer:
+            candidate = candidate or find_answer_to_approve(context.space, task)
+            require_answer(ballot.get_candidate(candidate), task)
+        elif is_held or any(
+            _is_from_queue_worker(context, entry.id) for entry in ballot.candidates
+        ):
             snapshots[task.id] = rebuild(find_task_target(context.space, task.id))
         snapshot = snapshots.get(task.id)
         candidate = candidate or _find_candidate_in_review(context, task.id, snapshot)
@@ -347,7 +373,10 @@ class Rejected(Model, frozen=True, kw_only=True):
 def _format_rejections(result: Rejected) -> Iterator[str]:
     for decision in result.rejected:
         yield _format_decision("rejected", decision)
-        yield f"  {_format_task_after_rejection(decision, result.instead)}"
+        if decision.answer:
+            yield from format_consequences(decision.answer, result.instead[decision.task])
+        else:
+            yield f"  {_format_task_after_rejection(decision, result.instead)}"
     if result.landed:
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
         onto = format_onto_option(result.onto)
@@ -448,5 +477,8 @@ def _resolve_candidate_to_reject(context: Context, name: str) -> str:
     task, candidate = context.resolve_task_or_candidate(name)
     if candidate is not None:
         return candidate
+    if task.body.wants_answer:
+        in_review = AnswerReader(context.space).read_decision(task).in_review
+        return (in_review or find_leading_candidate(context, task)).id
     queue_task = status_cache.find_task(context.space.store_dir, task.id)
     return (queue_task.result if queue_task else None) or find_leading_candidate(context, task).id

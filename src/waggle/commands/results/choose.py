@@ -9,6 +9,15 @@ from typing import TYPE_CHECKING, Annotated, TypedDict
 import msgspec
 
 from waggle.agents.events import format_run_status
+from waggle.commands.answer_text import (
+    DETAILED,
+    WHOLE,
+    Limits,
+    TaskAnswers,
+    format_answers,
+    format_text,
+)
+from waggle.commands.answers import build_task_answers, list_untrusted_devices, read_texts
 from waggle.commands.context import Context, Durable
 from waggle.commands.forge_links import ForgeLinks, format_links, read_forge_links
 from waggle.commands.operation import (
@@ -64,6 +73,10 @@ def build_ranking_model(
     ]
     db = context.space.refresh_view()
     downvotes = votes.list_rejections(db, winner.id) if winner else ()
+    ranked = [place.candidate for place in outcome.places]
+    answers = None
+    if task.body.wants_answer:
+        answers = build_task_answers(context.space, task, outcome, top=top)
     return output.Choice(
         task=task.id,
         title=task.body.title,
@@ -85,6 +98,9 @@ def build_ranking_model(
         obeyed=find_sensitive_files(context, winner),
         finding=outcome.finding,
         queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
+        answers=answers,
+        texts={} if answers else read_texts(context.space, ranked[: len(places)]),
+        untrusted=list_untrusted_devices(ranked),
     )
 
 
@@ -360,11 +376,23 @@ class Shown(Model, frozen=True, kw_only=True):
     """The task's issue and pull request. A blind review omits them."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other. A blind review omits it."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
+    texts: dict[str, str] = msgspec.field(default_factory=dict)
+    """For any other task, the text of each candidate that is one."""
+
+
+def _choose_limits(result: Shown) -> Limits:
+    return WHOLE if len(result.candidates) == 1 else DETAILED
 
 
 def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterator[str]:
     author = sanitize_line(candidate.author or "(hidden)", 40)
     yield f"  {shorten_id(candidate.id)}  {author:<20} {candidate.tested}"
+    text = result.texts.get(candidate.id, "")
+    lines_max = _choose_limits(result).first_lines
+    for line in format_text(candidate.id, text, lines_max, blind=candidate.author is None):
+        yield f"    {line}"
     verdict = candidate.verdict
     is_answered = any(run["candidate"] == candidate.id and run["answer"] for run in result.runs)
     if verdict and verdict.kind == "needs_input" and is_answered:
@@ -409,13 +437,16 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     if result.review_reason and result.review_reason not in reasons:
         yield f"in review: {sanitize_line(result.review_reason, 2000)}"
     yield from format_finding(result.finding, above=result.review_reason, brief=False)
-    for candidate in result.candidates:
-        yield from _format_candidate(result, candidate)
+    if result.answers:
+        yield from format_answers(result.answers, _choose_limits(result))
+    else:
+        for candidate in result.candidates:
+            yield from _format_candidate(result, candidate)
     for run in result.runs:
         text = format_run_note(run)
         repeats_verdict = text.partition("\n")[0] in reasons
         note = f": {sanitize_line(text, 120)}" if text and not repeats_verdict else ""
-        status = format_run_status(str(run["status"]))
+        status = format_run_status(str(run["status"]), wants_answer=bool(result.answers))
         yield f"  run {run['slot']}  {run['agent']:<20} {status}{note}"
         if run["log"]:
             yield f"      output: {run['log']}"
@@ -467,10 +498,14 @@ def show(
 
     For a task, lists its candidates, runs and checkpoints.
     """
-    db, (task, candidate_id) = (
-        context.space.refresh_view(),
-        context.resolve_task_or_candidate(id_, newest=True),
-    )
+    task, candidate_id = context.resolve_task_or_candidate(id_, newest=True)
+    return _build_task_details(context, task, candidate_id, blind=blind)
+
+
+def _build_task_details(
+    context: Context, task: Task, candidate_id: str | None, *, blind: bool
+) -> Shown:
+    db = context.space.refresh_view()
     all_candidates = leaderboard.load_ballot(context.space, task.id).candidates
     selected = [entry for entry in all_candidates if candidate_id in (None, entry.id)]
     # Runs and checkpoints would reveal agent names.
@@ -482,6 +517,9 @@ def show(
     answers = _find_answers_by_run(context, task.id)
     queue_task = status_cache.find_task(context.space.store_dir, task.id)
     in_review = [] if blind else list_review_diffs(context, selected, queue_task)
+    task_answers = None
+    if task.body.wants_answer:
+        task_answers = build_task_answers(context.space, task, only=candidate_id, blind=blind)
     return Shown(
         task=task.id,
         title=task.body.title,
@@ -517,6 +555,8 @@ def show(
         else "",
         forge=None if blind else read_forge_links(context.space).get(task.id),
         finding=RankingFinding() if blind else leaderboard.load_finding(context.space, task.id),
+        answers=task_answers,
+        texts={} if task_answers else read_texts(context.space, selected),
     )
 
 

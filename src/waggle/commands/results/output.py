@@ -11,6 +11,14 @@ from typing import Literal
 
 import msgspec
 
+from waggle.commands.answer_text import (
+    SUMMARY,
+    TaskAnswers,
+    format_answers,
+    format_next_step,
+    format_text,
+    format_untrusted_devices,
+)
 from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_choices, format_finding, format_verdict_lines
 from waggle.ranking.ballot import BallotCandidate
@@ -175,6 +183,12 @@ class Choice(Model, frozen=True, kw_only=True):
     """Whether the candidates agree, one is better, or they disagree, with the evidence."""
     queued: bool = False
     """Whether the candidates came from the queue."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
+    texts: dict[str, str] = msgspec.field(default_factory=dict)
+    """For any other task, the text of each candidate that is one."""
+    untrusted: tuple[str, ...] = ()
+    """The devices that have candidates but are not trusted."""
 
 
 def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
@@ -230,7 +244,18 @@ def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
     yield from format_finding(choice.finding, above=choice.said, brief=brief)
 
 
+def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str]:
+    yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}"
+    yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    yield from format_answers(answers, msgspec.structs.replace(SUMMARY, answers=None))
+    yield from format_next_step(answers)
+    yield from choice.notes
+
+
 def format_ranking(choice: Choice) -> Iterator[str]:
+    if choice.answers:
+        yield from _format_ranked_answers(choice, choice.answers)
+        return
     yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
@@ -247,6 +272,8 @@ def format_ranking(choice: Choice) -> Iterator[str]:
         if candidate.confidence is not None:
             details.append(f"confidence {candidate.confidence}%")
         yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
+        text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
+        yield from (f"     {line}" for line in text)
         yield from (f"       {line}" for line in format_candidate_verdict(candidate))
         for flag in candidate.flags:
             yield f"       ! {sanitize_line(flag)}"
@@ -259,6 +286,7 @@ def format_ranking(choice: Choice) -> Iterator[str]:
             yield f"       ahead on {label}: {place.why}" if label else f"       {place.why}"
     for line in choice.disagreed:
         yield f"voted against the winner: {line}"
+    yield from format_untrusted_devices(choice.untrusted)
     yield from format_choices(choice.finding, queued=choice.queued)
     yield from choice.notes
 

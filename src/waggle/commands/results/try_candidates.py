@@ -93,6 +93,7 @@ def try_(
 
 def _load_commit(context: Context, name: str) -> BallotCandidate:
     candidate = lookup.load_candidate(context, name)
+    lookup.refuse_text(candidate, "nothing was started")
     if candidate.commit is None:
         raise WaggleError(
             "invalid",

@@ -44,7 +44,7 @@ from waggle.workqueue.scheduling import leaderboard
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
-    "effect", "fact", "task", "secret", "input", "on hold",
+    "effect", "fact", "task", "secret", "input", "on hold", "answers",
 ]  # fmt: skip
 PROBLEM_KINDS = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
 """The kinds that are problems. All other kinds wait for a decision."""
@@ -102,7 +102,13 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
         ),
         *_list_queue_items(summary),
         *(
-            Need(kind="on hold", of=item.task, title=item.title, why=item.why, task=item.task)
+            Need(
+                kind="answers" if item.done else "on hold",
+                of=item.task,
+                title=item.title,
+                why=item.why,
+                task=item.task,
+            )
             for item in load_cached_notices(context.space)[:MAX_ITEMS_PER_KIND]
         ),
         *_list_race_items(context, listed_tasks),

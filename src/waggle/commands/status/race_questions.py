@@ -12,7 +12,7 @@ from waggle.ranking import candidates
 from waggle.state import runs, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.fields import get_task_state_candidate
-from waggle.state.tasks import read_task_fields
+from waggle.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.utils.grouping import group_pairs
 
 MAX_TASKS_RANKED = 40
@@ -22,13 +22,14 @@ MAX_TASKS_RANKED = 40
 def list_open_races(context: Context, listed: Collection[str]) -> dict[str, str]:
     """Return the titles of the open tasks whose candidates the queue does not handle, newest first.
 
-    Races that are still running, and the tasks in `listed`, are left out.
+    Races that are still running or ask for an answer, and the tasks in `listed`, are left out.
     """
     db = context.space.refresh_view()
     recent = candidates.list_newest(db, summary.RECENT_CANDIDATES)
     newest = dict.fromkeys(task for _, task in recent)
     titles = task_lists.read_open_titles(db, newest)
     queue_tasks = {*listed, *runs.filter_worker_tasks(db, titles)}
+    queue_tasks.update(task.id for task in list_tasks_by_id(db, titles) if task.body.wants_answer)
     waiting = [
         task
         for task in newest

@@ -14,6 +14,14 @@ from contextlib import suppress
 import msgspec
 
 from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
+from waggle.commands.answer_status import list_latest_answers
+from waggle.commands.answer_text import (
+    BRIEF,
+    TaskAnswers,
+    format_answered_task,
+    format_next_step,
+    format_task_heading,
+)
 from waggle.commands.context import DEFAULT_SPACE, Context
 from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
@@ -189,6 +197,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The devices that recently ran the queue with a version that lacks some of its rules."""
     effects: tuple[EffectTask, ...] = ()
     """The open tasks that are effects, with what they wait for."""
+    answers: tuple[TaskAnswers, ...] = ()
+    """The tasks that were answered most recently, newest first."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -208,6 +218,7 @@ def _format_status(result: StatusShape) -> Iterator[str]:
         yield from format_queue_summary(result.work)
     yield from format_other_targets(result.other_targets)
     yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
+    yield from _format_latest_answers(result)
     yield from format_untrusted_candidates(result.untrusted)
     for line in (
         *_format_pending_work(result),
@@ -215,6 +226,17 @@ def _format_status(result: StatusShape) -> Iterator[str]:
         *_format_remotes([item for item in result.remotes if item.trouble or is_debug_enabled()]),
     ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+
+
+def _format_latest_answers(result: StatusShape) -> Iterator[str]:
+    """Yield the answers to the newest task, and one line for each earlier one."""
+    for latest in result.answers[:1]:
+        yield from format_answered_task(latest, BRIEF)
+        explained = [task.task for task in result.work.attempting] if result.work else []
+        if latest.chosen is None and latest.task not in explained:
+            yield from (f"  {line}" for line in format_next_step(latest))
+    for earlier in result.answers[1:]:
+        yield f"{format_task_heading(earlier, 30)}: `waggle choose {shorten_id(earlier.task)}`"
 
 
 def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
@@ -306,6 +328,7 @@ def status(context: Context) -> StatusShape:
         has_remote=not space.config.local_only and (bool(remotes) or _has_configured_remote(space)),
         running=tuple(list_running_agents(space)),
         open_races=_list_races_with_findings(context),
+        answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
     )
 
 
@@ -324,7 +347,7 @@ def _find_latest_race(context: Context) -> LatestRace | None:
         task = context.resolve_task(None, with_candidates=True)
     except WaggleError:  # There are no tasks yet.
         return None
-    if not exist_for_task(db, task.id):
+    if task.body.wants_answer or not exist_for_task(db, task.id):
         return None
     winner, ranked = leaderboard.find_leader(context.space, task.id)
     accepted = get_task_state_candidate(read_task_fields(db, task.id))

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import msgspec
 
+from waggle.commands.answer_text import TaskAnswers, format_answers, format_next_step
 from waggle.commands.context import Context
 from waggle.commands.forge_links import format_links
 from waggle.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
@@ -187,6 +188,8 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """That candidate's verdict."""
     approved: bool = False
     """Whether the operator approved that candidate."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
 
 
 def _format_progress(result: TaskDetail) -> Iterator[str]:
@@ -197,7 +200,12 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
     if result.queue_state in {"review", "failed", "stopped"}:
         heading = "in review" if result.queue_state == "review" else result.queue_state
         yield from format_heading_with_reason(heading, result.queue_reason)
-    if result.best_candidate and result.verdict:
+    elif result.task.attempts > 1 and result.queue_state in {"ready", "running"}:
+        yield from format_heading_with_reason(result.queue_state, result.queue_reason)
+    if result.answers:
+        yield from format_answers(result.answers)
+        yield from format_next_step(result.answers)
+    elif result.best_candidate and result.verdict:
         first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
         yield f"candidate {shorten_id(result.best_candidate)}: {first}"
         yield from (f"  {line}" for line in evidence)
@@ -209,7 +217,8 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
     for name, text in (("prompt", result.prompt), ("note", result.note)):
         if text and text != result.task.title:
             yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
-    if result.result and not (result.verdict and result.result == result.best_candidate):
+    is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
+    if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"
     yield from _format_progress(result)
     for claim in result.claims[1:]:
@@ -251,11 +260,14 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         if context.in_race
         else status_cache.find_task(context.space.store_dir, resolved_task.id)
     )
-    best = _find_best_candidate(
-        context,
-        resolved_task.id,
-        (queue_task and queue_task.result) or get_task_state_candidate(fields),
-    )
+    preferred = (queue_task and queue_task.result) or get_task_state_candidate(fields)
+    answers = None
+    if resolved_task.body.wants_answer and not context.in_race:
+        from waggle.commands.answers import build_task_answers  # slow, and unused by lists
+
+        answers = build_task_answers(context.space, resolved_task)
+        preferred = answers.ranked[0].candidate if answers.ranked else None
+    best = _find_best_candidate(context, resolved_task.id, preferred)
     return TaskDetail(
         task=output.build_task_row(context, resolved_task),
         prompt=resolved_task.prompt,
@@ -278,6 +290,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         best_candidate=best.id if best else None,
         verdict=best.verdict if best else None,
         approved=bool(best and best.ruled > 0 and best.rejected is None),
+        answers=answers,
     )
 
 

@@ -61,6 +61,10 @@ class TaskShape(Model, frozen=True, kw_only=True):
     base: str | None
     rule: str | None
     candidates: int
+    answer: bool = False
+    """Whether it asks for an answer in text instead of a change."""
+    attempts: int = 1
+    """How many independent attempts it asks for."""
 
 
 def build_task_model(task: Task, candidate_count: int) -> TaskShape:
@@ -72,6 +76,8 @@ def build_task_model(task: Task, candidate_count: int) -> TaskShape:
         base=task.body.base,
         rule=task.body.rule,
         candidates=candidate_count,
+        answer=task.body.wants_answer,
+        attempts=task.body.attempts,
     )
 
 
@@ -383,8 +389,12 @@ def list_lost_claims(context: Context) -> list[LostClaim]:
     ]
 
 
-def format_task_row(task: TaskRow) -> Iterator[str]:
+def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
+    if task.answer:
+        annotations.append("(answer)")
+    if task.attempts > 1:
+        annotations.append(f"({task.attempts} attempts)")
     if task.forge:
         annotations.append(format_brief_links(task.forge))
     if task.waits:
@@ -403,6 +413,11 @@ def format_task_row(task: TaskRow) -> Iterator[str]:
     if task.mine == "lost":
         annotations.append("you lost your claim")
     annotations += [f"conflict in {name}" for name in task.conflicts]
+    return annotations
+
+
+def format_task_row(task: TaskRow) -> Iterator[str]:
+    annotations = _list_annotations(task)
     state = "removed" if task.removed else task.state
     title = sanitize_line(task.title, 70)
     yield (

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from waggle.commands import verdict_text
+from waggle.commands.answer_status import update_cached_tasks
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
 from waggle.log.entry import DEVICE_CHARS, format_writer
@@ -114,6 +115,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The tests that verdicts or tests of the branch reported as flaky in the last week."""
     stopped: list[WaitingTask] = msgspec.field(default_factory=list)
     """Tasks that a person has stopped; `why` says how to continue them."""
+    attempting: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks with several attempts that are not decided yet; `why` says how many were made."""
 
 
 Morning = QueueSummary  # the released name
@@ -124,9 +127,6 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     cached = _load_primary_status(context.space)
     if cached is None or not cached.tasks:
         return None
-    # Import lazily: most clones have no workers, and `status` should start quickly there.
-    from waggle.state import query_costs
-
     db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
     claimed = claims.group_active_claims_by_task(db, now_ms)
     # A worker that was stopped has released its tasks since it cached their states.
@@ -134,9 +134,6 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         task_id: "ready" if item.state == "running" and task_id not in claimed else item.state
         for task_id, item in cached.tasks.items()
     }
-    queries = query_costs.list_query_usage(db, now_ms - DAY_MS)
-    prices = runs.list_run_prices(db, now_ms - DAY_MS)
-    prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
     # Tasks that have landed are only counted, and in time they are nearly all of them.
     to_land = frozenset(cached.results)
     shown = {
@@ -166,12 +163,13 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         tested=cached.tested,
         stuck=cached.stuck,
         stopped=select_by_state("stopped"),
+        attempting=_filter_attempting(db, select_by_state("ready") + select_by_state("running")),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
         resting=_list_paused_agents(context, db, now_ms),
-        cost_microusd=sum(prices) if prices else None,
+        cost_microusd=_sum_recent_costs(db, now_ms),
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
@@ -187,6 +185,22 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     )
 
 
+def _filter_attempting(db: sqlite3.Connection, tasks: Sequence[WaitingTask]) -> list[WaitingTask]:
+    stored = list_tasks_by_id(db, [task.task for task in tasks if task.why])
+    wanted = {task.id for task in stored if task.body.attempts > 1}
+    return [task for task in tasks if task.task in wanted]
+
+
+def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
+    # Import lazily: most clones have no workers, and `status` should start quickly there.
+    from waggle.state import query_costs
+
+    queries = query_costs.list_query_usage(db, now_ms - DAY_MS)
+    prices = runs.list_run_prices(db, now_ms - DAY_MS)
+    prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
+    return sum(prices) if prices else None
+
+
 def _load_primary_status(space: LocalSpace) -> CachedStatus | None:
     """Return the primary target's cached status, without the tasks that others have taken since."""
     cached = status_cache.load_status(space.store_dir)
@@ -194,10 +208,9 @@ def _load_primary_status(space: LocalSpace) -> CachedStatus | None:
         return None
     unfinished = [task for task, item in cached.tasks.items() if item.state != "done"]
     targets = load_targets(space, unfinished).by_task
+    current = update_cached_tasks(space, cached.tasks)
     tasks = {
-        task: item
-        for task, item in cached.tasks.items()
-        if targets.get(task, "") in {cached.onto, ""}
+        task: current[task] for task in cached.tasks if targets.get(task, "") in {cached.onto, ""}
     }
     return msgspec.structs.replace(cached, tasks=tasks)
 
@@ -276,6 +289,11 @@ def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
 def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     """Yield what would land, the number of tasks in each state, and the paused agents."""
     yield from _format_landing(summary)
+    for task in summary.attempting[:ROWS_MAX]:
+        yield _format_heading("attempts", task)
+        yield f"  {sanitize_line(task.why, 1000)}"
+    if len(summary.attempting) > ROWS_MAX:
+        yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
     states = {**(Counter(summary.counts) - Counter(summary.race_counts)), "held": len(summary.held)}
     states["waiting"] = states.get("waiting", 0) - len(summary.held)
     names = ("ready", "running", "waiting", "held", "stopped", "done")

@@ -14,6 +14,8 @@ import msgspec
 from waggle.agents.events import Event
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.commands import allow_list, forge_config
+from waggle.commands.answer_status import list_answers_since, read_decisions
+from waggle.commands.answer_text import BRIEF, SUMMARY, TaskAnswers, format_answered_task
 from waggle.commands.context import Context
 from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.effects.service import build_effect_context
@@ -76,6 +78,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """False if agents ran and their candidates have not reached every remote."""
     effects: tuple[EffectTask, ...] = ()
     """The open tasks that are effects, with what they wait for."""
+    answers: tuple[TaskAnswers, ...] = ()
+    """The tasks whose answer was chosen during the run, or is still to be chosen."""
 
 
 Worked = QueueRunResult  # the released name
@@ -83,6 +87,8 @@ Worked = QueueRunResult  # the released name
 
 def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield f"started {format_count(result.started, 'agent run')}"
+    for answers in result.answers:
+        yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
     yield from format_branch_status(result.branch)
     yield from format_effect_tasks(result.effects)
     yield from format_linked_tasks(result.forge)
@@ -137,10 +143,11 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
         until_ms = _parse_until(request.until, context.runtime.now_ms())
         enroll_or_ensure_store(context)
         departure = Departure(context)
+        decisions = read_decisions(context.space)
         with departure.handle_errors():
             result = _process_queue(context, request, until_ms, monitor, departure)
         monitor.report_end(_get_exit_status(result))
-    return result
+    return msgspec.structs.replace(result, answers=list_answers_since(context.space, decisions))
 
 
 def _process_queue(

@@ -14,6 +14,7 @@ from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.agents.runs.task_text import OUTDATED_REASON, find_outdated_candidates
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
+from waggle.ranking.answer_ranking import rank_answers
 from waggle.ranking.ballot import Ballot, BallotCandidate
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
@@ -156,23 +157,21 @@ def rank_candidates(
     if among is not None:
         kept = tuple(item for item in task_ballot.candidates if item.id in among)
         task_ballot = msgspec.structs.replace(task_ballot, candidates=kept)
-    prefers_branch = not rule and among is None and len(task_ballot.candidates) > 1
-    ranked = outcome.rank_candidates(
-        task_ballot,
-        stages,
-        first_approvals=count_deciding_votes(space, stored_task),
-        forked=space.updater.forked,
-        on_branch=_find_settled_candidate(space, stored_task) if prefers_branch else None,
-    )
+    approvals = count_deciding_votes(space, stored_task)
+    forked = space.updater.forked
+    if stored_task.body.wants_answer and among is None:
+        decision = AnswerReader(space).read_decision(stored_task)
+        ranked = rank_answers(
+            task_ballot, stages, decision, first_approvals=approvals, forked=forked
+        )
+    else:
+        on_branch = None
+        if not rule and among is None and len(task_ballot.candidates) > 1:
+            on_branch = find_accepted_candidate(space.store_dir, stored_task.id)
+        ranked = outcome.rank_candidates(
+            task_ballot, stages, first_approvals=approvals, forked=forked, on_branch=on_branch
+        )
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
-
-
-def _find_settled_candidate(space: LocalSpace, task: Task) -> str | None:
-    """Return the candidate of `task` on which other work may be based."""
-    if not task.body.wants_answer:
-        return find_accepted_candidate(space.store_dir, task.id)
-    chosen = AnswerReader(space).read_decision(task).chosen
-    return chosen.id if chosen else None
 
 
 def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:

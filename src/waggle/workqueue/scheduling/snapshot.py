@@ -205,6 +205,7 @@ def _build_snapshot(
 def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[str, ...]) -> None:
     branch = snapshot.branch
     notices = snapshot.list_notices()
+    decided = {task for task, item in snapshot.queue.answers.items() if item.chosen or item.hold}
     status = status_cache.CachedStatus(
         at_ms=space.runtime.now_ms(),
         onto=snapshot.target.name,
@@ -229,6 +230,7 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
                 result=scheduled.candidate,
                 waits_for=scheduled.waits_for,
                 notice=notices.get(task, ""),
+                is_from_decision=task in decided,
             )
             for task, scheduled in snapshot.tasks.items()
         },

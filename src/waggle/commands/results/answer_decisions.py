@@ -1,0 +1,115 @@
+"""What `approve` and `reject` mean for a task that asks for an answer, and for its dependents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.errors import WaggleError
+from waggle.ranking import candidates
+from waggle.ranking.answer_choice import is_answer
+from waggle.ranking.ballot import BallotCandidate
+from waggle.space import LocalSpace
+from waggle.state.answers import list_relying_tasks
+from waggle.state.task_lists import list_dependents
+from waggle.state.tasks import Task, list_tasks_by_id
+from waggle.utils.model import Model
+from waggle.utils.text import format_count, quote_untrusted, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.scheduling import leaderboard, status_cache
+
+TITLE_BYTES_MAX = 60
+
+
+class AnswerConsequences(Model, frozen=True, kw_only=True):
+    """The state of a task and its dependents after a decision on one of its answers."""
+
+    chosen: str | None
+    """The answer that now completes the task."""
+    outdated: dict[str, str]
+    """The title of each dependent whose candidates are all out of date."""
+    landed: dict[str, str]
+    """The title of each dependent whose change has landed with another answer."""
+    started: dict[str, str]
+    """The title of each dependent whose effect has started with another answer."""
+
+
+def find_answer_to_approve(space: LocalSpace, task: Task) -> str:
+    """Return the answer that the id of `task` stands for; raise `not_found` or `ambiguous`."""
+    decision = AnswerReader(space).read_decision(task)
+    if answer := decision.chosen or decision.in_review:
+        return answer.id
+    distinct = {answer.result for answer in decision.answers}
+    if len(distinct) == 1:
+        return decision.answers[0].id
+    name = shorten_id(task.id)
+    raise WaggleError(
+        "ambiguous" if distinct else "not_found",
+        f"task {name} has {format_count(len(distinct), 'answer')} that can be chosen",
+        f"Nothing was approved. Name an answer's id: `waggle show {name}` lists them.",
+    )
+
+
+def require_answer(candidate: BallotCandidate, task: Task) -> None:
+    """Raise `invalid` unless `candidate` is a text. An older version can publish a change."""
+    if not is_answer(candidate):
+        raise WaggleError(
+            "invalid",
+            f"{shorten_id(candidate.id)} is not a text, but its task asks for an answer",
+            f"Nothing was approved. `waggle show {shorten_id(task.id)}` lists the answers.",
+        )
+
+
+def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
+    """Return the chosen answer of `task`, and the dependents that were made with another."""
+    db = space.refresh_view()
+    reader = AnswerReader(space)
+    chosen = reader.read_decision(task).chosen
+    trusted = get_trusted_replicas(db, space.replica)
+    relying: set[str] = set()
+    for answer in leaderboard.load_ballot(space, task.id).candidates:
+        if chosen is None or answer.result != chosen.result:
+            relying.update(list_relying_tasks(db, answer.id, trusted))
+    outdated, landed, started = {}, {}, {}
+    for dependent in _list_all_dependents(space, task):
+        count = candidates.count_for_task(db, dependent.id)
+        stale = reader.read_text_version(dependent).find_outdated_candidates()
+        on_target = status_cache.find_accepted_candidate(space.store_dir, dependent.id, landed=True)
+        if dependent.id in relying and not count:
+            started[dependent.id] = dependent.body.title
+        elif dependent.id in relying or (on_target in stale and not dependent.body.wants_answer):
+            landed[dependent.id] = dependent.body.title
+        elif 0 < count == len(stale) and dependent.visible and dependent.state != "dropped":
+            outdated[dependent.id] = dependent.body.title
+    return AnswerConsequences(
+        chosen=chosen.id if chosen else None, outdated=outdated, landed=landed, started=started
+    )
+
+
+def _list_all_dependents(space: LocalSpace, task: Task) -> list[Task]:
+    db = space.refresh_view()
+    found = {task.id}
+    pending = [task.id]
+    while pending:
+        new = set(list_dependents(db, pending.pop())) - found
+        found |= new
+        pending += new
+    return sorted(list_tasks_by_id(db, found - {task.id}), key=lambda dependent: dependent.at)
+
+
+def format_consequences(result: AnswerConsequences, leader: str | None = None) -> Iterator[str]:
+    """Yield the task's answer, or else its `leader`, and then each affected dependent."""
+    if result.chosen:
+        yield f"  the task's chosen answer is {shorten_id(result.chosen)}"
+    elif leader:
+        name = shorten_id(leader)
+        yield f"  no answer is chosen; {name} now leads, and `waggle approve {name}` chooses it"
+    else:
+        yield "  no answer is left that can be chosen; `waggle status` shows what the task needs"
+    for titles, state in (
+        (result.outdated, "is out of date, and has to be done again with the chosen answer"),
+        (result.landed, "has already landed with an earlier answer; this does not revert it"),
+        (result.started, "has already started its effect with an earlier answer"),
+    ):
+        for task, title in titles.items():
+            yield f"  task {shorten_id(task)} {quote_untrusted(title, TITLE_BYTES_MAX)} {state}"

@@ -1,0 +1,57 @@
+"""A person asks a question in the web UI, reads the answers, votes and chooses one."""
+
+from __future__ import annotations
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect
+from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+
+MARKUP = "<b id=injected>bold</b>"
+
+
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
+def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page) -> None:
+    url = web_project.start_web_ui()
+    page.goto(f"{url}tasks")
+    page.get_by_text("Add a task").click()
+    page.get_by_label("Title", exact=True).fill("Which database?")
+    page.get_by_label("Ask for an answer").check()
+    page.get_by_label("Independent attempts").fill("3")
+    page.get_by_role("button", name="Add task").click()
+    expect(page.locator(".notice.done")).to_be_visible()
+    (task,) = web_project.json("task", "list")["tasks"]
+    assert (task["answer"], task["attempts"]) == (True, 3)
+
+    for author, text in (("anke", "SQLite"), ("boris", "SQLite"), ("cyril", f"Redis {MARKUP}")):
+        web_project.json("publish", task["id"], "--text", text, "--as", author)
+    page.goto(url)
+    page.get_by_role("link", name="Read 2 answers").click()
+    expect(page.locator(".reply .pill")).to_have_text(["leading", "dissenting"])
+    page.get_by_role("link", name="Hide names").click()
+    expect(page.get_by_role("link", name="Show names")).to_be_visible()
+    redis = page.locator(".reply", has_text="Redis")
+    for card in (redis, page.locator(".reply", has_text="SQLite")):
+        candidate = card.locator("h2 code").inner_text()
+        card.get_by_label("Reason for your vote").fill(f"too small {MARKUP}")
+        card.get_by_role("button", name="Vote against").click()
+        expect_action_result(page, f": 0 for candidate {candidate}")
+    assert not any(word in page.content() for word in ("anke", "cyril", "leading", "too small"))
+
+    page.goto(url)
+    expect(page.locator(".group.waits")).to_contain_text("every answer was voted down")
+    page.get_by_role("link", name="Read 2 answers").click()
+    expect(redis).to_contain_text(f"too small {MARKUP}")
+    redis.get_by_text("Choose …").click()
+    redis.locator("details[open]").get_by_label("Your passphrase").fill(PASSPHRASE)
+    redis.get_by_role("button", name="Choose", exact=True).click()
+    expect_action_result(page, "the task's chosen answer is")
+    expect(page.locator(".reply .pill")).to_have_text(["chosen", "dissenting"])
+    expect(page.locator(".reply").first).to_contain_text(f"Redis {MARKUP}")
+    expect(page.locator("#injected")).to_have_count(0)
+    assert not any(word in page.inner_text("main").lower() for word in ("apply", "tests"))
+    assert Axe().run(page).violations_count == 0
+
+    page.goto(url)
+    expect(page.locator("h1")).to_have_text("Nothing needs your attention.")
+    expect(page.locator("#answers")).to_contain_text(f"Redis {MARKUP}")
