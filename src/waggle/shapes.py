@@ -16,7 +16,7 @@ from waggle.agents.races.race import Failure
 from waggle.agents.races.running import RunningAgent
 from waggle.audit import Audit, Fork, Problem
 from waggle.clients.output.transcript_render import Passage
-from waggle.commands.answer_text import AnswerShape, AnswerVote, TaskAnswers
+from waggle.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis
@@ -229,7 +229,6 @@ __all__ = [
     "Answer",
     "AnswerConsequences",
     "AnswerShape",
-    "AnswerVote",
     "Answered",
     "AnswersUsed",
     "AppliedShape",
@@ -491,6 +490,7 @@ __all__ = [
     "VerdictRecord",
     "Verified",
     "Vote",
+    "VoteShape",
     "Voted",
     "Waiting",
     "WaitingTask",

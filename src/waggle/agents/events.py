@@ -51,6 +51,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The path of the full output on this device."""
     url: str | None = None
     """Where `waggle try` serves the candidate."""
+    wants_answer: bool = False
+    """Whether the event belongs to a race on a question."""
 
 
 PHASE_BY_EVENT: dict[EventName, WorkPhase] = {

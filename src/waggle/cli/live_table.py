@@ -109,6 +109,7 @@ class LiveTable:
         self.rows: dict[tuple[str, int], RunRow] = {}
         self.phases: list[RunRow] = []
         self.console = console
+        self.wants_answer = False
         # The table is transient because the final report repeats what matters on one screen.
         self.live = Live(
             get_renderable=self.render_table, console=console, refresh_per_second=4, transient=True
@@ -117,6 +118,7 @@ class LiveTable:
 
     def handle_event(self, event: Event) -> None:
         """Update the table. Events that belong to no agent are printed above it."""
+        self.wants_answer = event.wants_answer or self.wants_answer
         if event.event in {*_PHASES, "started"}:
             self._advance_phase(event, time.monotonic())
         if event.event in _PHASES:
@@ -133,6 +135,8 @@ class LiveTable:
     def _advance_phase(self, event: Event, now: float) -> None:
         """End the current phase, and start the one that `event` announces."""
         title = _PHASES.get(event.event)
+        if event.event == "asking" and self.wants_answer:
+            title = "vote"
         last = self.phases[-1] if self.phases else None
         if last is not None and last.duration_s is None and last.agent != title:
             last.state, last.duration_s, last.activity = "done", now - (last.started_s or now), ""
@@ -149,7 +153,8 @@ class LiveTable:
         # A heading that is drawn while the first message is printed would end up on its line.
         has_rows = bool(self.phases or self.rows)
         table = Table(box=None, pad_edge=False, width=width, show_header=has_rows)
-        for heading in self.headings:
+        headings = [name for name in self.headings if name != "tests" or not self.wants_answer]
+        for heading in headings:
             table.add_column(heading, no_wrap=True)
         table.add_column("activity", no_wrap=True, overflow="ellipsis", ratio=1)
         now = time.monotonic()
@@ -157,14 +162,15 @@ class LiveTable:
             cells = {  # Text keeps brackets from being read as markup
                 "task": Text(sanitize_line(row.task, width // 3)),
                 "agent": Text(sanitize_line(row.agent, 24)),
-                "state": Text(format_run_status(row.state), style=_STYLES.get(row.state, "")),
+                "state": Text(
+                    format_run_status(row.state, wants_answer=self.wants_answer),
+                    style=_STYLES.get(row.state, ""),
+                ),
                 "time": Text(row.format_elapsed(now)),
                 "tests": Text(row.test_summary),
                 "cost": Text(row.usage),
             }
-            table.add_row(
-                *(cells[name] for name in self.headings), Text(sanitize_line(row.activity))
-            )
+            table.add_row(*(cells[name] for name in headings), Text(sanitize_line(row.activity)))
         return table
 
     def finish(self) -> None:
@@ -239,7 +245,7 @@ def _describe_agent_event(event: Event) -> str:
 
 
 def _format_end_status(event: Event) -> str:
-    return format_run_status(event.status or "ended")
+    return format_run_status(event.status or "ended", wants_answer=event.wants_answer)
 
 
 def print_plain_event(event: Event) -> None:

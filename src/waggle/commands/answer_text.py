@@ -35,7 +35,7 @@ LINE_CHARS = 76
 NAMES_SHOWN_MAX = 5
 
 
-class AnswerVote(Model, frozen=True, kw_only=True):
+class VoteShape(Model, frozen=True, kw_only=True):
     """A vote on an answer. Its `reason` is untrusted."""
 
     voter: str
@@ -57,7 +57,7 @@ class AnswerShape(Model, frozen=True, kw_only=True):
     """A blind review has `hidden`, and no authors, confidence or votes."""
     authors: tuple[str, ...] = ()
     confidence: int | None = None
-    votes: tuple[AnswerVote, ...] = ()
+    votes: tuple[VoteShape, ...] = ()
     note: str = ""
     """Why the text is missing, or the operator's reason for rejecting it."""
 
@@ -88,7 +88,7 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
 # --- text output ---------------------------------------------------------------------------------
 
 
-class Limits(Struct, frozen=True, kw_only=True):
+class AnswerLimits(Struct, frozen=True, kw_only=True):
     """How much of a task's answers is printed. None means everything."""
 
     answers: int | None = None
@@ -98,13 +98,13 @@ class Limits(Struct, frozen=True, kw_only=True):
     reason_bytes: int | None = None
 
 
-WHOLE = Limits()
-DETAILED = Limits(first_lines=40, other_lines=40, votes=20, reason_bytes=1000)
-SUMMARY = Limits(answers=5, first_lines=20, other_lines=4, votes=5, reason_bytes=200)
-BRIEF = Limits(answers=3, first_lines=3, other_lines=1, votes=2, reason_bytes=100)
+WHOLE = AnswerLimits()
+DETAILED = AnswerLimits(first_lines=40, other_lines=40, votes=20, reason_bytes=1000)
+SUMMARY = AnswerLimits(answers=5, first_lines=20, other_lines=4, votes=5, reason_bytes=200)
+BRIEF = AnswerLimits(answers=3, first_lines=3, other_lines=1, votes=2, reason_bytes=100)
 
 
-def format_answers(result: TaskAnswers, limits: Limits = SUMMARY) -> Iterator[str]:
+def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Iterator[str]:
     """Yield the chosen or leading answer and then the others, each with the votes on it."""
     if not result.ranked:
         yield "no answers yet"
@@ -129,14 +129,16 @@ def format_task_heading(result: TaskAnswers, title_chars: int = 56) -> str:
     return f"{label:<8} task {shorten_id(result.task)} {sanitize_line(result.title, title_chars)}"
 
 
-def format_answered_task(result: TaskAnswers, limits: Limits) -> Iterator[str]:
-    """Yield `result` below its task's title, for a report that lists holds and conflicts itself."""
+def format_answered_task(result: TaskAnswers, limits: AnswerLimits) -> Iterator[str]:
+    """Yield `result` below its task's title, for a report that lists holds itself."""
     yield format_task_heading(result)
-    for line in format_answers(replace(result, hold="", conflict=""), limits):
+    for line in format_answers(replace(result, hold=""), limits):
         yield f"  {line}"
 
 
-def _format_answer(answer: AnswerShape, lines_max: int | None, limits: Limits) -> Iterator[str]:
+def _format_answer(
+    answer: AnswerShape, lines_max: int | None, limits: AnswerLimits
+) -> Iterator[str]:
     name = shorten_id(answer.candidate)
     heading = f"answer {name}" if answer.state == "hidden" else f"{answer.state}: {name}"
     if answer.authors:

@@ -8,7 +8,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
-from waggle.commands.answer_text import AnswerShape, AnswerState, AnswerVote, TaskAnswers
+from waggle.commands.answer_text import AnswerShape, AnswerState, TaskAnswers, VoteShape
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import votes
@@ -112,12 +112,12 @@ def _build_answer(
     )
 
 
-def _list_votes(space: LocalSpace, identical: Sequence[BallotCandidate]) -> tuple[AnswerVote, ...]:
+def _list_votes(space: LocalSpace, identical: Sequence[BallotCandidate]) -> tuple[VoteShape, ...]:
     """Return the distinct votes on `identical` answers, with trusted objections first."""
     db = space.refresh_view()
     trusted = get_trusted_replicas(db, space.replica)
     distinct = {
-        AnswerVote(
+        VoteShape(
             voter=format_writer(vote.voter, space.replica),
             stance=_classify_score(vote.score),
             score=vote.score,

@@ -9,7 +9,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from waggle.ranking import outcome
-from waggle.ranking.answer_choice import AnswerDecision, is_answer
+from waggle.ranking.answer_choice import AnswerDecision, drop_voted_down_answers, is_answer
 from waggle.ranking.ballot import Ballot, BallotCandidate
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import RULED_OUT, Outcome, Place, Stage
@@ -35,10 +35,13 @@ def rank_answers(
 ) -> Outcome:
     """Rank the chosen answer of `decision` first, then those that can win, and then the rest."""
     eligible = {answer.id for answer in decision.answers}
+    chosen = decision.chosen
+    # A vote never chooses an answer that was only voted down, so that one does not lead either.
+    viable = {answer.id for answer in drop_voted_down_answers(decision.answers)} or eligible
+    if chosen:
+        viable |= {answer.id for answer in decision.answers if answer.result == chosen.result}
     # The decision has already said which superseded answers still stand.
-    contenders = [
-        replace(item, supersedes=None) for item in ballot.candidates if item.id in eligible
-    ]
+    contenders = [replace(item, supersedes=None) for item in ballot.candidates if item.id in viable]
     ranked = outcome.rank_candidates(
         replace(ballot, candidates=tuple(contenders)),
         stages,
@@ -46,10 +49,12 @@ def rank_answers(
         forked=forked,
     )
     places = list(ranked.places)
-    chosen = decision.chosen
     if chosen and places and places[0].candidate.id != chosen.id:
         places = [place for place in places if place.candidate.id != chosen.id]
         places.insert(0, _build_place(chosen, "chosen", "it was chosen"))
+    for item in ballot.candidates:
+        if item.id in eligible and item.id not in viable:
+            places.append(_build_place(item, "voted down", "it was only voted down"))
     for item in ballot.current:
         if item.id not in eligible:
             places.append(_build_place(item, RULED_OUT, classify_exclusion(item)))
@@ -57,7 +62,7 @@ def rank_answers(
     if status == "decided" and chosen is None:
         status = "leading"
     placed = {place.candidate.id for place in places}
-    line = _explain_ranking(ranked.places, chosen) if places else ""
+    line = _explain_ranking(ranked.places, decision) if places else ""
     return replace(
         ranked,
         status=status,
@@ -83,28 +88,32 @@ def _build_place(candidate: BallotCandidate, by: str, reason: str) -> Place:
     return Place(rank=0, candidate=candidate, by=by, explain=lambda: reason)
 
 
-def _explain_ranking(places: Sequence[Place], chosen: BallotCandidate | None) -> str:
-    """Say whether an answer is `chosen`, and how that relates to the rule's order, `places`."""
+def _explain_ranking(places: Sequence[Place], decision: AnswerDecision) -> str:
+    """Say what `decision` has chosen, and how that relates to the rule's order, `places`."""
     if not places:
         return "None of the answers so far can be chosen"
     first = places[0]
     leader = first.candidate
     if first.by == RULED_OUT:
         return f"No answer leads: {first.reason}"
+    chosen = decision.chosen
+    reason = _explain_lead(places, decision)
     if chosen is None:
-        return f"No answer is chosen yet; {leader.name}'s leads because {_explain_lead(places)}"
+        return f"No answer is chosen yet; {leader.name}'s leads because {reason}"
     if chosen.result != leader.result:
         return f"{chosen.name}'s answer was chosen, and stands although {leader.name}'s now leads"
     if leader.ruled > 0:
         return f"The operator chose {chosen.name}'s answer"
-    return f"{chosen.name}'s answer was chosen; it leads because {_explain_lead(places)}"
+    return f"{chosen.name}'s answer was chosen; it leads because {reason}"
 
 
-def _explain_lead(places: Sequence[Place]) -> str:
+def _explain_lead(places: Sequence[Place], decision: AnswerDecision) -> str:
     for place, following in pairwise(places):
         if place.candidate.result != following.candidate.result:
             if reason := _LEAD_REASONS.get(place.by.partition("(")[0]):
                 return reason
             label = outcome.get_rule_label(place.by)
             return f"it is ahead on {label}" if label else place.reason
+    if len(places) < len(decision.answers):
+        return "every other answer was voted down"
     return "no different answer competes with it"

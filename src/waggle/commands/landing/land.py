@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Annotated
 
@@ -33,7 +35,7 @@ from waggle.commands.results.lookup import load_candidate, refuse_text
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.test_config import load_or_create_work_settings
-from waggle.errors import WaggleError
+from waggle.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.git.subprocess_git import Git
 from waggle.ranking.candidates import get_task_id
 from waggle.space import Draft
@@ -72,6 +74,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.worktree import commits
 
+_ID = re.compile("[0-9a-f]{8,64}")
 OntoOpt = Annotated[
     str | None, opt("the target branch, like the argument", "BRANCH", flag="--onto")
 ]
@@ -229,6 +232,9 @@ def land(
     )  # a candidate that was rejected on another device must not land
     if as_ is not None:
         return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
+    if what and _ID.fullmatch(what):
+        with suppress(NotFoundError, AmbiguousError):  # then it names a branch
+            refuse_text(load_candidate(context, what), "nothing landed")
     onto = _choose_branch_argument(what, onto)
     whole = (
         refresh_queue_snapshot(context, onto)

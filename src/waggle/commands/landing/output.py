@@ -209,6 +209,8 @@ def _build_task_status_model(
     if scheduled.state == "running":
         agents = map(format_running_details, list_running_agents(space, task))
         reason = "; ".join(agents) or format_writer(reason, space.replica)
+        if scheduled.progress:
+            reason += f"; {scheduled.progress}"
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
     elif scheduled.state == "waiting" and not reason:

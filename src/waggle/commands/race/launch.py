@@ -73,7 +73,8 @@ def announce_runs(context: Context, task: Task, test_env: TestEnvironment) -> No
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
-    context.on_event = wrap_with_event_log(context.space, context.on_event)
+    listen = wrap_with_event_log(context.space, context.on_event)
+    context.on_event = lambda event: listen(replace(event, wants_answer=task.body.wants_answer))
 
 
 def run_race(

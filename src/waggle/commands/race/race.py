@@ -84,6 +84,9 @@ def _conclude_race(
     winner = outcome.winner
     if winner is not None:
         last_shown.record_leader(context, task.id, winner.id)
+    if choice.answers and choice.answers.chosen is None:  # one that merely leads has not won
+        rivals = [place.candidate for place in choice.places]
+        choice = msgspec.structs.replace(choice, winner=None, rivals=rivals)
     awaits_apply = winner is not None and not task.body.wants_answer
     if not awaits_apply and not any(run.is_pending for run in finished_runs):
         release = build_claim_release(context, task.id)

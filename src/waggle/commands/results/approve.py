@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.agents.runs.answer_states import record_answer_states
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import ReasonOpt, arg, operation
@@ -198,6 +199,7 @@ def approve(
     ]
     before = next(iter(snapshots.values()), None)
     written, _ = context.append(*bodies, *offers)
+    record_answer_states(context.space)
     context.space.commit_journal()
     for task, candidate in chosen.items():
         last_shown.record_leader(context, task, candidate)
@@ -445,6 +447,7 @@ def reject(
         for task in task_ids
     }
     context.append(*bodies, *filter(None, reopened))
+    record_answer_states(space)
     space.commit_journal()
     snapshot = refresh_snapshot(context, *(body.task for body in bodies))
     new_leaders = {}

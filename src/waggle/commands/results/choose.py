@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Annotated, TypedDict
 import msgspec
 
 from waggle.agents.events import format_run_status
+from waggle.agents.runs.answer_states import record_answer_states
 from waggle.commands.answer_text import (
     DETAILED,
     WHOLE,
-    Limits,
+    AnswerLimits,
     TaskAnswers,
     format_answers,
     format_text,
@@ -51,7 +52,7 @@ from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, quote_untrusted, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard, status_cache
-from waggle.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
+from waggle.worktree.diff import SensitiveFile
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -95,25 +96,13 @@ def build_ranking_model(
             + (f": {sanitize_line(reason)}" if reason else "")
             for voter, reason in downvotes
         ],
-        obeyed=find_sensitive_files(context, winner),
+        obeyed=output.find_sensitive_files(context, winner),
         finding=outcome.finding,
         queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
         answers=answers,
         texts={} if answers else read_texts(context.space, ranked[: len(places)]),
         untrusted=list_untrusted_devices(ranked),
     )
-
-
-def find_sensitive_files(
-    context: Context, candidate: BallotCandidate | None
-) -> list[SensitiveFile]:
-    """Return the files that `candidate` changes and that the user's tools would load or run."""
-    if candidate is None or candidate.commit is None:
-        return []
-    try:
-        return find_sensitive_files_in_commit(context.repository, candidate.base, candidate.commit)
-    except WaggleError:
-        return []  # The commit is missing or too large; `apply` and `diff` report that.
 
 
 @operation(
@@ -259,6 +248,7 @@ def record_ruling(
     """Sign and append a ruling for `candidate`, or for none if it is None."""
     leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
     written, body = context.append(sign_ruling(context, key, task, candidate, reason))
+    record_answer_states(context.space)
     context.space.commit_journal()
     landed = find_other_landed_candidate(context, task, body.candidate)
     refresh_snapshot(context, task)
@@ -382,7 +372,7 @@ class Shown(Model, frozen=True, kw_only=True):
     """For any other task, the text of each candidate that is one."""
 
 
-def _choose_limits(result: Shown) -> Limits:
+def _choose_limits(result: Shown) -> AnswerLimits:
     return WHOLE if len(result.candidates) == 1 else DETAILED
 
 
@@ -544,7 +534,7 @@ def _build_task_details(
         obeyed={
             entry.id: sensitive_files
             for entry in selected[:MAX_CANDIDATES_SCANNED]
-            if (sensitive_files := find_sensitive_files(context, entry))
+            if (sensitive_files := output.find_sensitive_files(context, entry))
         },
         remarks=[]
         if blind

@@ -21,6 +21,7 @@ from waggle.commands.answer_text import (
 )
 from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_choices, format_finding, format_verdict_lines
+from waggle.errors import WaggleError
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import list_failures
 from waggle.ranking.findings import RankingFinding
@@ -46,7 +47,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.worktree.diff import SensitiveFile
+from waggle.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
 
 MAX_PATHS_SHOWN = 5
 QUOTE_BYTES_MAX = 200
@@ -210,6 +211,18 @@ def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
 
 _SHELL_SAFE_WORD = re.compile(r"[\w@%+=:,./-]+")
 """Matches words that need no shell quoting."""
+
+
+def find_sensitive_files(
+    context: Context, candidate: BallotCandidate | None
+) -> list[SensitiveFile]:
+    """Return the files that `candidate` changes and that the user's tools would load or run."""
+    if candidate is None or candidate.commit is None:
+        return []
+    try:
+        return find_sensitive_files_in_commit(context.repository, candidate.base, candidate.commit)
+    except WaggleError:
+        return []  # The commit is missing or too large; `apply` and `diff` report that.
 
 
 def format_sensitive_files(files: Iterable[SensitiveFile]) -> Iterator[str]:

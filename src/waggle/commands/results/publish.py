@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 import msgspec
 
 from waggle.agents.reviews.task_changes import isolate_task_changes
+from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.publish import (
     AuthorKind,
     Claims,
     hash_content,
+    publish_answer,
     publish_commit,
     publish_content,
 )
@@ -24,7 +26,7 @@ from waggle.commands.tasks.output import list_own_claims
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.log.line import make_key_reused_error
-from waggle.ranking.candidates import Candidate
+from waggle.ranking.candidates import Candidate, get_task_id
 from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
 from waggle.state.tasks import Task
 from waggle.store.journal import Written
@@ -120,9 +122,28 @@ def publish(
             "--commit, --path and --text/--file cannot be combined",
             "Nothing was published. Repeat the command with only one of them.",
         )
-    space, resolved_task = context.space, _resolve_current_task(context, task)
-    written: Written | None
+    resolved_task = _resolve_current_task(context, task)
     claims = Claims(confidence=confidence, summary=summary)
+    if resolved_task.body.wants_answer:
+        return _publish_answer(context, resolved_task, text, file, claims)
+    return _publish_candidate(
+        context, resolved_task, claims, commit=commit, path=path, text=text, file=file
+    )
+
+
+def _publish_candidate(
+    context: Context,
+    resolved_task: Task,
+    claims: Claims,
+    *,
+    commit: str | None,
+    path: str | None,
+    text: str | None,
+    file: Sequence[str],
+) -> Published:
+    """Publish a candidate for a task that does not ask for an answer."""
+    space = context.space
+    written: Written | None
     omitted: list[str] = []
     if text is not None or file:
         files = {os.path.basename(path): context.read_file(path) for path in file}
@@ -159,7 +180,44 @@ def publish(
         task=resolved_task.id,
         left_out=list(map(commits.to_display_path, omitted)),
         durable=Durable(frame=True),
-        next=_suggest_next_step(context, resolved_task.id),
+        next=_suggest_next_step(context, resolved_task),
+    )
+
+
+def _publish_answer(
+    context: Context, task: Task, text: str | None, paths: Sequence[str], claims: Claims
+) -> Published:
+    """Publish `text`, or the content of the one file in `paths`, as an answer to `task`."""
+    name = shorten_id(task.id)
+    texts = [context.read_file(path).decode(errors="replace") for path in paths]
+    if text is not None:
+        texts.append(text)
+    if len(texts) != 1 or not texts[0].strip() or "\0" in texts[0]:
+        command = context.format_follow_up_command(f"publish {name} --text TEXT")
+        raise WaggleError(
+            "invalid",
+            f"nothing was published: task {name} asks for an answer, which is one text that is "
+            "not blank, and not a change to files",
+            f"Run `{command}` with your answer.",
+        )
+    written = publish_answer(
+        context.space,
+        task,
+        context.agent,
+        texts[0],
+        claims=claims,
+        key=context.get_stored_idempotency_key(),
+        origin="race" if context.is_authenticated else "freely",
+    )
+    candidate = lookup.load_candidate(context, written.id)
+    if not written.fresh and read_answer_text(context.space, candidate) != texts[0]:
+        raise make_key_reused_error(context.key or "", written.id)
+    task = context.resolve_task(get_task_id(context.space.refresh_view(), written.id))
+    return Published(
+        candidate=build_candidate_model(candidate),
+        task=task.id,
+        durable=Durable(frame=True),
+        next=_suggest_next_step(context, task),
     )
 
 
@@ -171,16 +229,16 @@ def _find_task_by_idempotency_key(context: Context, written: Written, digest: st
     return context.resolve_task(recorded.task)
 
 
-def _suggest_next_step(context: Context, task: str) -> str:
+def _suggest_next_step(context: Context, task: Task) -> str:
     if context.in_race:
         return (
             "exit, or keep working and publish again; once you view other candidates, yours is "
             "final"
         )
-    choose_command, done_command = (
-        context.render_command(f"waggle choose {shorten_id(task)}"),
-        context.format_follow_up_command(f"task done {shorten_id(task)}"),
-    )
+    choose_command = context.render_command(f"waggle choose {shorten_id(task.id)}")
+    if task.body.wants_answer:
+        return f"`{choose_command}` shows the answers, and whether one is chosen"
+    done_command = context.format_follow_up_command(f"task done {shorten_id(task.id)}")
     return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
 
 

@@ -8,7 +8,9 @@ from typing import Annotated
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.errors import WaggleError
+from waggle.ranking.candidates import get_task_id
 from waggle.ranking.votes import Vote
+from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.model import Model
 from waggle.utils.text import shorten_id
 
@@ -84,4 +86,11 @@ def vote(
         raced=context.is_authenticated,
     )
     written, body = context.append(body)
+    db = context.space.refresh_view()
+    if any(
+        task.body.wants_answer for task in list_tasks_by_id(db, [get_task_id(db, body.candidate)])
+    ):
+        from waggle.agents.runs.answer_states import record_answer_states  # slow to import
+
+        record_answer_states(context.space)
     return Voted(vote=written.id, candidate=body.candidate, score=body.score)

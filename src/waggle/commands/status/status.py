@@ -229,9 +229,12 @@ def _format_status(result: StatusShape) -> Iterator[str]:
 
 
 def _format_latest_answers(result: StatusShape) -> Iterator[str]:
-    """Yield the answers to the newest task, and one line for each earlier one."""
+    """Yield the answers to the newest task, and one line for each earlier one.
+
+    Their holds and conflicts are among the notices.
+    """
     for latest in result.answers[:1]:
-        yield from format_answered_task(latest, BRIEF)
+        yield from format_answered_task(msgspec.structs.replace(latest, conflict=""), BRIEF)
         explained = [task.task for task in result.work.attempting] if result.work else []
         if latest.chosen is None and latest.task not in explained:
             yield from (f"  {line}" for line in format_next_step(latest))

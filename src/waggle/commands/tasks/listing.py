@@ -188,6 +188,8 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """That candidate's verdict."""
     approved: bool = False
     """Whether the operator approved that candidate."""
+    progress: str = ""
+    """How many of its attempts had ended in the last queue snapshot, if it waits for several."""
     answers: TaskAnswers | None = None
     """The texts and the votes on them, if the task asks for an answer."""
 
@@ -200,8 +202,8 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
     if result.queue_state in {"review", "failed", "stopped"}:
         heading = "in review" if result.queue_state == "review" else result.queue_state
         yield from format_heading_with_reason(heading, result.queue_reason)
-    elif result.task.attempts > 1 and result.queue_state in {"ready", "running"}:
-        yield from format_heading_with_reason(result.queue_state, result.queue_reason)
+    elif result.progress:
+        yield result.progress
     if result.answers:
         yield from format_answers(result.answers)
         yield from format_next_step(result.answers)
@@ -263,8 +265,13 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     preferred = (queue_task and queue_task.result) or get_task_state_candidate(fields)
     answers = None
     if resolved_task.body.wants_answer and not context.in_race:
-        from waggle.commands.answers import build_task_answers  # slow, and unused by lists
+        # These are slow to import, and unused by lists.
+        from waggle.commands.answer_status import update_cached_tasks
+        from waggle.commands.answers import build_task_answers
 
+        if queue_task:
+            cached = {resolved_task.id: queue_task}
+            queue_task = update_cached_tasks(context.space, cached)[resolved_task.id]
         answers = build_task_answers(context.space, resolved_task)
         preferred = answers.ranked[0].candidate if answers.ranked else None
     best = _find_best_candidate(context, resolved_task.id, preferred)
@@ -291,6 +298,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         verdict=best.verdict if best else None,
         approved=bool(best and best.ruled > 0 and best.rejected is None),
         answers=answers,
+        progress=queue_task.progress if queue_task else "",
     )
 
 

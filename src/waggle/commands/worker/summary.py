@@ -163,7 +163,11 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         tested=cached.tested,
         stuck=cached.stuck,
         stopped=select_by_state("stopped"),
-        attempting=_filter_attempting(db, select_by_state("ready") + select_by_state("running")),
+        attempting=[
+            WaitingTask(task=task, title=titles.get(task, ""), why=item.progress)
+            for task, item in shown.items()
+            if item.progress
+        ],
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         failed=select_by_state("failed"),
@@ -183,12 +187,6 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
             read_forge_links(context.space).keys() & {task.task for task in results}
         ),
     )
-
-
-def _filter_attempting(db: sqlite3.Connection, tasks: Sequence[WaitingTask]) -> list[WaitingTask]:
-    stored = list_tasks_by_id(db, [task.task for task in tasks if task.why])
-    wanted = {task.id for task in stored if task.body.attempts > 1}
-    return [task for task in tasks if task.task in wanted]
 
 
 def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:

@@ -84,6 +84,13 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """Its independent attempts, until one of their results is chosen."""
 
     @property
+    def progress(self) -> str:
+        """How many of its attempts have ended, if it waits for several."""
+        if self.round and self.round.wanted > 1 and self.state in {"ready", "running"}:
+            return self.round.describe_progress()
+        return ""
+
+    @property
     def is_retry(self) -> bool:
         """Whether its next attempt follows a failed one and is not a rebase."""
         return self.failures > 0 and self.candidate_to_rebase is None

@@ -230,6 +230,7 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
                 result=scheduled.candidate,
                 waits_for=scheduled.waits_for,
                 notice=notices.get(task, ""),
+                progress=scheduled.progress,
                 is_from_decision=task in decided,
             )
             for task, scheduled in snapshot.tasks.items()

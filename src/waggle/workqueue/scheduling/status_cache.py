@@ -26,6 +26,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False):
     waits_for: tuple[str, ...] = ()
     notice: str = ""
     """What a person must do before it can start or land."""
+    progress: str = ""
+    """How many of its independent attempts have ended, if it asks for several."""
     is_from_decision: bool = False
     """Whether a chosen or held answer determined its state, which a later entry can change."""
 
