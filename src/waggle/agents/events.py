@@ -73,5 +73,5 @@ _STATUS_LABELS = {
 def format_run_status(status: str, *, wants_answer: bool = False) -> str:
     """Return the words for a stored run status, since not all of them explain themselves."""
     if wants_answer and status == "empty":
-        return "no answer"
+        return status
     return _STATUS_LABELS.get(status, status)

@@ -57,17 +57,11 @@ def list_latest_answers(space: LocalSpace, window: int, limit: int) -> tuple[Tas
 def list_answers_since(
     space: LocalSpace, earlier: Mapping[str, AnswerDecision]
 ) -> tuple[TaskAnswers, ...]:
-    """Return the answers to each task that is undecided, or was in the `earlier` decisions."""
-    db = space.refresh_view()
+    """Return the answers to each task whose answers, votes or choice differ from `earlier`."""
     reader = AnswerReader(space)
     answers = []
-    for task in sorted(list_answer_tasks(db), key=lambda task: task.at):
-        before = earlier.get(task.id, AnswerDecision()).chosen
-        now = reader.read_decision(task).chosen
-        if now:
-            is_news = before is None or before.id != now.id
-        else:
-            is_news = task.state == "open" and candidates.exist_for_task(db, task.id)
-        if is_news:
+    for task in sorted(list_answer_tasks(space.refresh_view()), key=lambda task: task.at):
+        decision = reader.read_decision(task)
+        if decision.answers and decision != earlier.get(task.id):
             answers.append(build_task_answers(space, task))
     return tuple(answers)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from waggle.commands.verdict_text import quote_lines
 from waggle.utils.model import Model
 from waggle.utils.text import (
+    ELLIPSIS,
     format_count,
     format_truncated_list,
     quote_untrusted,
@@ -174,6 +175,8 @@ def format_text(
     shown = whole
     if lines_max is not None:
         shown = "\n".join(lines[:lines_max])[: lines_max * LINE_CHARS]
+        if shown != whole and whole[len(shown)] != "\n":
+            shown += ELLIPSIS
     yield from quote_lines(shown)
     if shown != whole:
         option = " --blind" if blind else ""

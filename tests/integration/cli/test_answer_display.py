@@ -197,3 +197,29 @@ def test_a_ranking_names_untrusted_devices_and_the_command_that_trusts_them(team
     assert "ahead on tests" not in text
     team.follow_advice(text.partition("not trusted here:")[2])
     assert "trusted" not in read(team, "choose", task)
+
+
+@pytest.mark.parametrize(("vote", "status"), [("UP", 0), ("DOWN", 10)])
+def test_a_race_has_a_winner_only_if_it_chose_an_answer(team, vote, status):
+    agent = team.write_agent("ann", "print('Because.')")
+    silent = team.write_agent("bob", "pass")
+    judge = team.write_agent("dot", f"print('VOTE 1: {vote} - I checked')")
+    args = ("--answer", "Why?", "--agent", agent, "--agent", silent, "--judge", judge)
+    text = team.waggle("race", *args).out
+    assert re.search(r'\| Because.\n  \w+: dot-judge "I checked"', text)
+    assert not ABOUT_CODE.search(text[text.index("ann: queued") :]), text
+    ran = team.waggle("race", *args, "--json")
+    assert ran.status == status
+    result = ran.result
+    assert bool(result["winner"]) == bool(result["answers"]["chosen"]) == (vote == "UP")
+
+
+def test_work_and_status_count_the_attempts_and_report_an_answer_once(team):
+    team.add_task("Why?", "--answer", "--attempts", "2")
+    first, second = (team.write_agent(name, "print('Because.')") for name in ("ann", "bob"))
+    for command in (["work", "--agent", first], ["status"], ["task", "show"]):
+        assert re.search("1 of 2 attempts.*decides now", read(team, *command))
+    summary = read(team, "work", "--agent", second).partition("started 1 agent run")[2]
+    assert re.search(r"chosen: .*\n +\| Because.", summary)
+    assert not ABOUT_CODE.search(summary + read(team, "status"))
+    assert "Because." not in read(team, "work", "--agent", second)

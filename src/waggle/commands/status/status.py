@@ -488,7 +488,7 @@ def _format_task_counts(result: StatusShape) -> Iterator[str]:
     racing, raced = result.race_counts.get("claimed", 0), result.race_counts.get("done", 0)
     open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
     started = max(0, started - sum(effect.state != "running" for effect in result.effects))
-    if open_count or done or result.race is None:
+    if open_count or done or not (result.race or result.answers):
         counts = f"{open_count} open ({tasks.ready} ready, {started} started), {done} done"
         yield f"tasks: {counts}: `waggle task list`"
 

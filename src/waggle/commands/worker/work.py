@@ -79,7 +79,7 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     effects: tuple[EffectTask, ...] = ()
     """The open tasks that are effects, with what they wait for."""
     answers: tuple[TaskAnswers, ...] = ()
-    """The tasks whose answer was chosen during the run, or is still to be chosen."""
+    """The tasks that were answered, voted on or decided during the run."""
 
 
 Worked = QueueRunResult  # the released name
