@@ -94,6 +94,8 @@ class Entry(Model, frozen=True, kw_only=True, gc=False):
     at: int
     by: Agent
     body: Body
+    key: str | None = None
+    """The idempotency key with which it was written."""
 
     @property
     def writer(self) -> str:

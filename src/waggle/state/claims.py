@@ -44,8 +44,6 @@ class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
     lease_s: ClaimLeaseSeconds
     over: SupersededIds = ()
     """The claims on the task that this one explicitly takes over, usually expired ones."""
-    placeholder: bool = False
-    """Whether an import wrote it in the assignee's name, so that nobody is working yet."""
 
 
 class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -73,7 +71,7 @@ class ClaimFold:
     """The fold of claims. See view/view.py for the contract of a fold."""
 
     name = "claims"
-    version = 2
+    version = 3
     kinds: tuple[type[Body], ...] = (TaskClaim, TaskRenew, TaskRelease)
     schema = """
 CREATE TABLE task_claim(id TEXT PRIMARY KEY, task TEXT NOT NULL, by TEXT NOT NULL,
@@ -106,12 +104,18 @@ CREATE TABLE task_taken_over(task TEXT, claim TEXT, PRIMARY KEY(task, claim)) WI
 CLAIM_FOLD = ClaimFold()
 
 
+def _is_from_import(entry: Entry) -> bool:
+    """Return whether `entry` has an import's key. A key that a caller chose has several lines."""
+    key = entry.key or ""
+    return key.startswith("page ") and "\n" not in key
+
+
 def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClaim]]) -> None:
     """Fold new claims, including updates that arrived earlier and wait in the other tables."""
     rows, taken_over = [], []
     for entry, body in entries:
         ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
-        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, body.placeholder))
+        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, _is_from_import(entry)))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
         if entry.by.name == FENCE_NAME:
             taken_over.append((body.task, entry.id))
@@ -120,7 +124,8 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
         """INSERT OR IGNORE INTO task_claim SELECT ?1, ?2, ?3, ?4,
           max(?5, coalesce((SELECT ends_ms FROM task_lease WHERE claim=?1 AND by=?3), 0)),
           EXISTS(SELECT 1 FROM task_taken_over WHERE task=?2 AND claim=?1),
-          coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0), ?6""",
+          coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0),
+          ?6 AND NOT EXISTS(SELECT 1 FROM task_lease WHERE claim=?1 AND by=?3 AND ends_ms>0)""",
         rows,
     )
     db.executemany("UPDATE task_claim SET taken_over=1 WHERE task=? AND id=?", taken_over)
@@ -143,8 +148,8 @@ def _fold_lease_updates(
         rows,
     )
     db.executemany(
-        """UPDATE task_claim SET ends_ms=max(ends_ms, ?3), released=max(released, ?4)
-        WHERE id=?1 AND by=?2""",
+        """UPDATE task_claim SET ends_ms=max(ends_ms, ?3), released=max(released, ?4),
+          placeholder=(placeholder AND ?3=0) WHERE id=?1 AND by=?2""",
         rows,
     )
 
@@ -169,7 +174,7 @@ class Claim(Struct, frozen=True):
     taken_over: int
     """Whether a later claim explicitly took it over."""
     placeholder: int = 0
-    """Whether an import wrote it. Whoever may start the task takes it over, on any device."""
+    """Whether an import wrote it and nobody renewed it. Whoever may start the task replaces it."""
 
     def is_active(self, now_ms: int) -> bool:
         """Return whether the claim is in force at `now_ms`."""

@@ -126,9 +126,7 @@ class EntryWriter:
 
     def claim_task(self, task: str, agent: str, over: Sequence[str], key: str) -> None:
         by = Agent(name=validate_name("agent name", agent))
-        body = TaskClaim(
-            task=task, lease_s=self.lease_s, over=tuple(over[:SUPERSEDED_MAX]), placeholder=True
-        )
+        body = TaskClaim(task=task, lease_s=self.lease_s, over=tuple(over[:SUPERSEDED_MAX]))
         self.append(body, key, by)
 
     def release_claims(self, holders: Mapping[str, str], key_start: str, key_end: str) -> None:

@@ -135,6 +135,7 @@ class AcceptedEntries:
                     seq=link.seq,
                     at=envelope.at,
                     by=envelope.by,
+                    key=envelope.key,
                     body=body,
                 )
             )
@@ -433,6 +434,7 @@ class ViewUpdater:
                     seq=link.seq,
                     at=envelope.at,
                     by=envelope.by,
+                    key=envelope.key,
                     body=map_references_to_original_ids(body, copies.original_by_copy)
                     if copies.original_by_copy
                     else body,

@@ -75,6 +75,14 @@ def test_the_name_takes_over_the_imports_claim_but_not_a_real_one(team, importer
     assert team.waggle("task", "take", build, "--as", "builder", cwd=second).status == EXIT_TAKEN
 
 
+def test_a_worker_replaces_an_imports_claim_and_leaves_the_assignees_own(team):
+    taken, moved = import_list(team, "- [agent:agent] taken\n- [agent:ann] moved\n")
+    team.json("task", "take", taken, "--as", "agent")
+    team.json("task", "edit", moved, "--assignee", "agent")
+    team.work("--max-tasks", "1")
+    assert [path.name for path in team.marks.iterdir()] == ["moved"]
+
+
 def test_only_tasks_that_the_agent_may_start_are_offered(team):
     build, push = import_list(team, QUEUE)
     free = team.add_task("tidy up")

@@ -119,3 +119,12 @@ def test_an_agent_works_in_its_own_worktree(project: Workspace) -> None:
     assert project.content(commit, "calc.py") == FIX.rstrip()
     assert (project.repo_root / "calc.py").read_text() == BUG
     assert json.loads(project.waggle("show", task, "--json").out)["candidates"]
+
+
+def test_only_the_assignee_is_offered_a_task_and_can_take_it(project: Workspace) -> None:
+    with connect_agent(project, name="ann") as ann:
+        task = ann.call("task_add", title="why?", assignee="claude", answer=True)["task"]["id"]
+        assert ann.call("prime")["sections"] == []
+        assert not ann.call("task_take", task=task)["claimed"]
+        taken = ann.call("task_take", as_="claude:opus")
+        assert (taken["claimed"], taken["task"]["id"]) == (True, task)

@@ -89,12 +89,7 @@ def remove(world: GeneratorState) -> TaskRemove:
 def claim(world: GeneratorState) -> TaskClaim:
     """Return a claim, sometimes one that takes over from others."""
     over = choose_ids(world, world.claims) if world.random.random() < 0.4 else ()
-    return TaskClaim(
-        task=choose_task(world),
-        lease_s=world.random.choice((1, 60)),
-        over=over,
-        placeholder=world.random.random() < 0.2,
-    )
+    return TaskClaim(task=choose_task(world), lease_s=world.random.choice((1, 60)), over=over)
 
 
 def renew(world: GeneratorState) -> TaskRenew:

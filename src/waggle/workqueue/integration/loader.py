@@ -158,6 +158,10 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
 
 
 def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]:
+    working = {
+        task: [claim for claim in active if not claim.placeholder]
+        for task, active in claims.group_active_claims_by_task(db, now_ms).items()
+    }
     return {
         task: ClaimHolder(
             active[0].by,
@@ -168,8 +172,8 @@ def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]
                 claim.id: claim.by for claim in active if f"/{WORKER_NAME_PREFIX}" in claim.by
             },
         )
-        for task, active in claims.group_active_claims_by_task(db, now_ms).items()
-        if not is_effect_writer(active[0].by)
+        for task, active in working.items()
+        if active and not is_effect_writer(active[0].by)
     }
 
 

@@ -309,13 +309,9 @@ class ClaimHolder(Struct, frozen=True):
         """Whether the holder is a worker rather than an agent that a person started."""
         return get_writer_name(self.writer).startswith(WORKER_NAME_PREFIX)
 
-    def blocks_workers(self, task: QueuedTask, now_ms: int) -> bool:
-        """Return whether workers must leave the task to this holder.
-
-        A task file line that names an agent claims the task for that agent. Such a claim does not
-        block workers, which start that agent.
-        """
-        return self.until_ms > now_ms and get_writer_name(self.writer) != task.assignee
+    def blocks_workers(self, now_ms: int) -> bool:
+        """Return whether workers must leave the task to this holder."""
+        return self.until_ms > now_ms
 
 
 class LandingDoubt(Struct, frozen=True):

@@ -196,7 +196,7 @@ def _compute_revision_states(
         if any(feedback.redo_on for feedback in revision):
             reason = "it conflicts with what others pushed to its pull request"
         holder = queue_state.holders.get(task.id)
-        if holder is not None and holder.blocks_workers(task, now_ms):
+        if holder is not None and holder.blocks_workers(now_ms):
             state, reason = "running", holder.writer
         elif question := _find_open_question(task, attempts.get(task.id, ())):
             state, reason = "needs_input", question
@@ -270,7 +270,7 @@ def _compute_round_state(
         task=task.id, state="ready", reason=current.describe_progress(), round=current
     )
     holder = queue_state.holders.get(task.id)
-    if holder and not holder.is_worker and holder.blocks_workers(task, now_ms):
+    if holder and not holder.is_worker and holder.blocks_workers(now_ms):
         return replace(ready, state="running", reason=holder.writer)
     if current.missing and (question := _find_open_question(task, attempts)):
         return replace(ready, state="needs_input", reason=question)
@@ -306,7 +306,7 @@ def _compute_unblocked_task_state(
         + conflicts_or_outdated // CONFLICTS_PER_FAILURE
     )
     holder = queue_state.holders.get(task.id)
-    if holder is not None and holder.blocks_workers(task, now_ms):
+    if holder is not None and holder.blocks_workers(now_ms):
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
     if task.id in queue_state.uncompared:
         return ScheduledTask(task=task.id, state="waiting", reason=UNCOMPARED_REASON)

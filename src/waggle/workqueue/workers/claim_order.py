@@ -36,8 +36,7 @@ class ClaimOrder(Struct, frozen=True):
         return [
             claim.id
             for claim in claims.list_unreleased_claims(self.space.refresh_view(), task.id)
-            if claim.by == self.writer
-            or not ClaimHolder(claim.by, claim.ends_ms).blocks_workers(task, now_ms)
+            if claim.by == self.writer or claim.placeholder or not claim.is_active(now_ms)
         ]
 
     def count_claims(self, task: str) -> int:
