@@ -68,3 +68,15 @@ def list_relying_tasks(db: sqlite3.Connection, answer: str, trusted: Iterable[st
         if not text_hash or any(map(landings.get, changes)):
             relying.append(task)
     return relying
+
+
+def list_used_answers(
+    db: sqlite3.Connection, task: str, change: str, trusted: Iterable[str]
+) -> list[str]:
+    """Return the answers that the candidate `change` of `task` was made with."""
+    rows = db.execute(
+        "SELECT DISTINCT candidate FROM answer_use WHERE task = ? AND text_hash = ?"
+        " AND replica IN (SELECT value FROM json_each(?))",
+        (task, candidates.read_text_hashes(db, task).get(change), encode_json_array(trusted)),
+    )
+    return [answer for (answer,) in rows]

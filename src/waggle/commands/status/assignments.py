@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from waggle.space import LocalSpace
+from waggle.state.effect_tasks import list_current_reports
 from waggle.state.task_lists import list_unstarted_assigned_tasks
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line, shorten_id
@@ -34,6 +35,8 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
         for task, cached in status_cache.load_tasks(space.store_dir).items()
         if cached.notice or cached.state in _STATES_THAT_NEED_A_PERSON
     }
+    effect_reports = list_current_reports(space.refresh_view(), space.replica)
+    reported_elsewhere.update(report.body.task for report in effect_reports)
     return tuple(
         Assignment(
             task=task.id, title=task.body.title, assignee=task.body.assignee, blockers=task.blockers

@@ -10,9 +10,10 @@ from waggle.ledger.effects import Effect
 from waggle.ledger.once import compute_command_digest
 from waggle.ledger.requests import OfferedEffect
 from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.candidates import get_origin
+from waggle.ranking.candidates import get_origin, get_task_id
 from waggle.space import LocalSpace
 from waggle.state import effect_tasks, fields
+from waggle.state.answers import list_used_answers
 from waggle.state.branch import read_landing_records
 from waggle.state.effects import RecordedRequest, iter_unexpired_requests
 from waggle.state.task_entries import Field
@@ -169,6 +170,8 @@ class FactReader:
         )
         if is_queued_elsewhere:
             return self._locate_changes(task_id, self._list_viable_changes(task_id), results)
+        if task.body.wants_answer and fields.is_bookkeeping("state", state):
+            return Dependency(task_id, "unfinished")  # its answer is no longer chosen
         if _is_foreign(state, task, self._devices):
             return Dependency(task_id, "foreign_state")
         if named := fields.get_task_state_candidate(registers):
@@ -217,10 +220,18 @@ class FactReader:
                 is_gone = self._finder.lacks_all(self._finder.tip, change)
                 presence = "reverted" if is_gone else "present"
             if presence == "present":
-                return Dependency(task_id, "met", change=candidate)
+                state = "outdated" if self._lost_its_answer(task_id, candidate) else "met"
+                return Dependency(task_id, state, change=candidate)
             if presence == "reverted":
                 state = "reverted"
         return Dependency(task_id, state)
+
+    def _lost_its_answer(self, task_id: str, change: str) -> bool:
+        """Return whether `change` was made with answers, and a question now has another one."""
+        used = set(list_used_answers(self._db, task_id, change, self._trusted))
+        tasks = self._snapshot.queue.tasks
+        questions = {get_task_id(self._db, answer) for answer in used} & tasks.keys()
+        return any(tasks[question].answer not in used for question in questions)
 
     # --- requests --------------------------------------------------------------------------------
 

@@ -34,7 +34,9 @@ ERROR_CHARS_MAX = 600
 _NOT_RUN_STATUSES = (effects.EXIT_NOTHING_HAPPENED, 125)
 """The statuses of `once` after which no command can still be using its checkout."""
 # `once` binds a key to its arguments, so the checkout's path is passed in the environment.
+# It would take WAGGLE_REPO as its own setting, and not pass it on.
 _ENTER_CHECKOUT = f"""cd "$WAGGLE_TREE" || exit {effects.EXIT_NOTHING_HAPPENED}
+export WAGGLE_REPO="$WAGGLE_CLONE"
 case $1 in
   */*) test -x "$1" && exec "$@";;
   *) command -v "$1" >/dev/null && exec "$@";;
@@ -106,7 +108,7 @@ class Launcher:
             **self._environ,
             "WAGGLE_COMMIT": commit,
             "WAGGLE_TREE": tree,
-            "WAGGLE_REPO": space.repository.work_tree or space.repository.common_dir,
+            "WAGGLE_CLONE": space.repository.work_tree or space.repository.common_dir,
         }
         argv = ["sh", "-c", _ENTER_CHECKOUT, "sh", *requests.build_command(offer, ())]
         effect_dir = EffectDirectory(space, factory.open_ledger(space), key)

@@ -12,7 +12,7 @@ from waggle.utils.text import shorten_id
 
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
-    "foreign_depends",
+    "foreign_depends", "outdated",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "gone": ("on hold", "task {other}, which it needs, was dropped or removed. {rewire}"),
@@ -33,6 +33,13 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
         (
             "the dependencies of task {other} were set by {foreign}. `waggle task edit {other} "
             "--supersedes all` with `--depends TASK` or `--no-depends` confirms them"
+        ),
+    ),
+    "outdated": (
+        "on hold",
+        (
+            "the change of task {other} was made for an answer that is no longer chosen. "
+            "`waggle reject {other} --reason outdated` has it made again. {rewire}"
         ),
     ),
     "unfinished": ("waiting", "it waits for task {other}"),
@@ -138,8 +145,6 @@ def _describe_end(record: Effect) -> str:
 
 
 def _check_dependencies(facts: EffectFacts) -> Decision | None:
-    if facts.is_target_stale:
-        return Decision("failed", f"it was not started, because {facts.onto} could not be fetched")
     rewire = f"`waggle task edit {shorten_id(facts.task)} --depends TASK` changes what it needs"
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
         for dependency in facts.dependencies:
@@ -149,6 +154,8 @@ def _check_dependencies(facts: EffectFacts) -> Decision | None:
                     other=other, onto=facts.onto, rewire=rewire, foreign=FOREIGN_WRITER
                 )
                 return Decision(state, reason)
+    if facts.is_target_stale:
+        return Decision("failed", f"it was not started, because {facts.onto} could not be fetched")
     return None
 
 

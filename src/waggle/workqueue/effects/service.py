@@ -215,7 +215,7 @@ class EffectService:
         if facts.key in self._launcher.list_followed_keys():
             return False  # the end of its process causes a round
         decision = decide_effect(facts, self._now_ms())
-        if decision.action:
+        if decision.action or decision.state == "needs approval":
             requests.require_no_values(name, offer)
         if decision.action == "request":
             request = EffectRequest(
@@ -313,7 +313,8 @@ class EffectService:
     def _report(self, task: Task, decision: Decision, facts: EffectFacts | None = None) -> None:
         """Tell the user and the other devices about `decision`, if it is news to them."""
         name = task.body.assignee
-        if self._announced.get(task.id) != decision:
+        is_news = self._announced.get(task.id) != decision
+        if is_news:
             self._announced[task.id] = decision
             self._context.notify(task, f"{name}: {decision.state}: {decision.reason}")
         reason = decision.reason[:MESSAGE_CHARS_MAX]
@@ -327,8 +328,17 @@ class EffectService:
         if decision.state == "done":
             completion = effect_tasks.build_completion(self._space.refresh_view(), task.id)
             self._append(name, report, completion, *self._build_releases(name, task.id))
-        elif report != read_own_open_reports(self._space).get(task.id):
+        elif report != read_own_open_reports(self._space).get(task.id) or (
+            is_news and self._is_contradicted(report)
+        ):
             self._append(name, report)
+
+    def _is_contradicted(self, report: EffectReport) -> bool:
+        """Return whether the latest report of any device, which `status` shows, differs."""
+        space = self._space
+        current = effect_tasks.list_current_reports(space.refresh_view(), space.replica)
+        latest = {item.body.task: item.body for item in current}
+        return latest.get(report.task, report) != report
 
 
 def read_own_open_reports(space: LocalSpace) -> dict[str, EffectReport]:

@@ -8,7 +8,8 @@ from collections.abc import Hashable
 
 from msgspec.structs import replace
 
-from waggle.ledger.requests import load_task_offers
+from waggle.errors import InvalidError
+from waggle.ledger.requests import list_offered_names
 from waggle.space import LocalSpace
 from waggle.state.tasks import Task
 from waggle.workqueue.effects.service import EffectService, read_own_open_reports
@@ -29,6 +30,7 @@ class EffectRounds:
         self._wakeup = wakeup
         self._job: asyncio.Task[None] | None = None
         self._stopped = threading.Event()
+        self._last_warning = ""
         self._wanted: Hashable = None
         """The summary of the worker's latest snapshot."""
         self._settled: Hashable = None
@@ -60,7 +62,7 @@ class EffectRounds:
     def _is_needed(self) -> bool:
         if self._context.effects is None:
             return False
-        return bool(load_task_offers(self._space) or read_own_open_reports(self._space))
+        return bool(list_offered_names(self._space) or read_own_open_reports(self._space))
 
     def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
         effects = self._context.effects
@@ -80,13 +82,25 @@ class EffectRounds:
             try:
                 while not self._stopped.wait(POLL_INTERVAL_S):
                     wanted = self._wanted
-                    is_busy = service.poll(force=wanted != seen)
+                    is_busy = self._poll(service, loop, force=wanted != seen)
                     seen = wanted
                     settled = None if is_busy else seen
                     if settled != self._settled:
                         loop.call_soon_threadsafe(settle, settled)
             finally:
                 service.detach()
+
+    def _poll(
+        self, service: EffectService, loop: asyncio.AbstractEventLoop, *, force: bool
+    ) -> bool:
+        try:
+            return service.poll(force=force)
+        except InvalidError as error:  # a mistake in effects.toml must not stop running agents
+            warning = f"no effect starts: {error.message}. {error.next_step}"
+            if warning != self._last_warning:
+                self._last_warning = warning
+                loop.call_soon_threadsafe(self._context.notify, "warning", warning, "")
+            return False
 
 
 def _summarize_queue(snapshot: Snapshot) -> Hashable:

@@ -1,0 +1,52 @@
+"""The rule that says whether a task's effect may start."""
+
+from __future__ import annotations
+
+from typing import get_args
+
+import pytest
+from msgspec.structs import replace
+
+from waggle.ledger.effects import Effect
+from waggle.workqueue.effects.rule import (
+    Dependency,
+    DependencyState,
+    EffectFacts,
+    Request,
+    decide_effect,
+)
+
+NOW_MS = 1000
+APPROVED = Request(id="r", commit="approved", is_approved=True, due_ms=NOW_MS)
+READY = EffectFacts(task="t", key="k", onto="main", tip="newest", request=APPROVED)
+DOUBT = Effect(state="in doubt", what="", run="", runner="", by="", first_ms=0)
+UNMET = [state for state in get_args(DependencyState) if state != "met"]
+OBSTACLES = [
+    {"order_problem": "an agent assigned it"},
+    {"is_target_stale": True},
+    {"has_pending_revert": True},
+    {"is_paused": True},
+    {"is_stopped": True},
+    {"failure": "there is no ledger"},
+    {"running_key": "other"},
+    {"request": None},
+    {"request": replace(APPROVED, is_approved=None)},
+    {"request": replace(APPROVED, is_approved=False)},
+    {"request": replace(APPROVED, due_ms=NOW_MS + 1)},
+    {"record": DOUBT, "can_resolve_doubt": False},
+    {"record": replace(DOUBT, state="running")},
+    {"record": replace(DOUBT, state="done")},
+    *({"dependencies": (Dependency("a", "met"), Dependency("b", state))} for state in UNMET),
+]
+
+
+@pytest.mark.parametrize("ready", [READY, replace(READY, record=DOUBT, can_resolve_doubt=True)])
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_each_obstacle_prevents_a_start_and_a_repeat(ready, obstacle):
+    assert decide_effect(ready, NOW_MS).action == "start"
+    assert decide_effect(replace(ready, **obstacle), NOW_MS).action != "start"
+
+
+def test_only_an_effect_without_approval_follows_the_target():
+    assert READY.commit == "approved"
+    assert replace(READY, needs_approval=False).commit == "newest"
