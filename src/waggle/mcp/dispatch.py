@@ -42,7 +42,7 @@ DEPTH_MAX = 4
 """The maximum nesting of arguments. No tool takes anything deeper than a list of strings."""
 VALUES_MAX = 10_000
 """The maximum number of values in one call."""
-KEY_ARG = Arg("key", "idempotency key")
+KEY_ARG = Arg("key", "for retries")
 AS_ARG = Arg("as", "your name")
 
 
