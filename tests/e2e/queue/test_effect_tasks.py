@@ -355,3 +355,13 @@ def test_up_learns_of_a_pause_before_it_starts_anything(team):
     daemon = team.start("up", cwd=other)
     message = next(row["message"] for row in daemon.iter_events() if "deploy: " in row["message"])
     assert "paused" in message
+
+
+def test_a_running_agent_cannot_edit_an_order_that_bears_its_name(team):
+    offer(team)
+    options = ("--assignee", "deploy", "--depends", team.add_task("never"), "--as", "builder")
+    effect = team.add_task("publish", *options)
+    code = f"os.system('waggle task edit {effect} --no-depends 2> {team.marks}/refusal')"
+    team.add_task(f"build: {code}", "--label", "now")
+    serve(team, "--agent", f"builder={team.agent}", "--label", "now")
+    assert "not available to agents" in (team.marks / "refusal").read_text()

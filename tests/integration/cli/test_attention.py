@@ -116,3 +116,16 @@ def test_suspected_secret_needs_attention_until_released(workspace: Workspace) -
     quarantined = collect_items(workspace)["secret"]
     workspace.json("release", quarantined.of)
     assert collect_items(workspace) == {}
+
+
+def test_effect_task_needs_attention_until_it_is_approved(workspace: Workspace) -> None:
+    workspace.json("init")
+    (workspace.repo_root / ".git/waggle/effects.toml").write_text('[deploy]\nrun = ["true"]\n')
+    workspace.json("task", "add", "go live", "--assignee", "deploy")
+    assert workspace.waggle("work").status == 0
+    need = collect_items(workspace)["effect"]
+    assert need.title == "go live"
+    workspace.json("effects", "approve", need.of)
+    assert collect_items(workspace) == {}
+    assert workspace.waggle("work").status == 0
+    assert workspace.json("effects")["done"] == 1

@@ -16,6 +16,7 @@ from typing import IO
 
 from msgspec import Struct
 
+from waggle.errors import NotRunError, WaggleError
 from waggle.ledger import effects, factory, requests
 from waggle.ledger.command import read_tail
 from waggle.ledger.effects import Effect
@@ -76,7 +77,12 @@ class Launcher:
         """Keep all other processes from starting the effect `name`, or raise `not_run`."""
         ledger = factory.open_ledger(self._space)
         lock = Lock(self._space, ledger, TASK_PREFIX + name, build_agent_name(name))
-        lock.acquire(LOCK_LEASE_S, LOCK_WAIT_S)
+        try:
+            lock.acquire(LOCK_LEASE_S, LOCK_WAIT_S)
+        except NotRunError as error:  # its advice is about the options of `waggle lock`
+            minutes = (LOCK_LEASE_S * 1000 + effects.CLOCK_SKEW_MS) // 60_000
+            advice = f"Run `waggle work` again. A killed device's lock lasts {minutes} minutes."
+            raise WaggleError("not_run", error.message, advice) from error
         try:
             yield lock
         finally:
