@@ -38,7 +38,9 @@ def build_task_answers(
     outcome = outcome or leaderboard.rank_candidates(space, task.id)
     decision = AnswerReader(space).read_decision(task)
     ranked = [place.candidate for place in outcome.places]
-    groups = list(group_by(ranked, lambda item: (item.result, item.is_outdated)).values())
+    # An author states its own digest, so an equal one does not prove an equal text.
+    by_text = group_by(ranked, lambda item: (item.result, item.content, item.is_outdated))
+    groups = list(by_text.values())
     if only:
         groups += [[item] for item in outcome.superseded]
         groups = [group for group in groups if any(item.id == only for item in group)]

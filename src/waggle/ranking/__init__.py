@@ -17,5 +17,6 @@ rules          pure ranking rules over a ballot
 findings       whether the candidates agree, one is better, or a person must decide
 finding_text   the parts of a finding's presentation that all interfaces share
 outcome        composes the rules and explains the ranking
+answer_choice  which answer completes a task
 answer_ranking  orders the answers to a task, with the chosen one first
 """

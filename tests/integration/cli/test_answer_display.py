@@ -120,7 +120,7 @@ def test_commands_for_changes_refuse_an_answer(team):
     ):
         error = team.expect_error(*command)[1]
         assert "is text, not a change" in error["message"], command
-        assert team.follow_advice(error["next"])["answers"]
+        assert team.follow_advice(error["next"])["diff"] == "Use SQLite."
 
 
 def test_publish_refuses_what_is_no_answer(team):

@@ -46,7 +46,17 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
 
     listed = subprocess_workspace.json("tasks")
     assert [listed_task["id"] for listed_task in listed["tasks"]] == [added["task"]["id"]]
-    assert set(listed["tasks"][0]) == {"id", "title", "by", "at", "base", "rule", "candidates"}
+    assert set(listed["tasks"][0]) == {
+        "id",
+        "title",
+        "by",
+        "at",
+        "base",
+        "rule",
+        "candidates",
+        "answer",
+        "attempts",
+    }
 
     subprocess_workspace.write({"calc.py": FIX})
     published = subprocess_workspace.json(

@@ -219,7 +219,8 @@ def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) 
     outcome = leaderboard.rank_candidates(here, task)
     assert len(outcome.places) == 21, "precondition"
     assert outcome.places[0].candidate.id == good
-    assert outcome.said == "claude leads"
+    assert outcome.said.startswith("claude leads; eve@")
+    assert outcome.said.endswith("candidate is from an untrusted device")
     assert outcome.finding.level is None
 
 
@@ -235,7 +236,7 @@ def test_untrusted_candidate_does_not_win_an_unsolved_task(world: World) -> None
     here.discover_logs()
     outcome = leaderboard.rank_candidates(here, task)
     assert (outcome.status, outcome.winner) == ("failing", None)
-    assert outcome.places[0].reason.endswith("vs. untrusted, not tested on this device")
+    assert outcome.places[0].by == "trust"
     foreign = outcome.places[1].candidate.id
     here.append(Draft(body=Vote(candidate=foreign, score=100)), Agent(name="ann"))
     winner = leaderboard.rank_candidates(here, task).winner

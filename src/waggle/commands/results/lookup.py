@@ -25,5 +25,5 @@ def refuse_text(candidate: BallotCandidate, refusal: str) -> None:
         raise WaggleError(
             "invalid",
             f"{refusal}: {name} is text, not a change to files",
-            f"Read it with `waggle show {name}`, or vote on it with `waggle vote {name} --up`.",
+            f"Review it with `waggle diff {name}` and vote instead.",
         )
