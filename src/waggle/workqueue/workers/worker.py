@@ -254,7 +254,7 @@ class Worker:
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
                 self._notify("warning", warning)
-        if self.branch_tester.tests.onto or not _has_only_questions(snapshot):
+        if self.branch_tester.tests.onto or not _has_only_questions(snapshot, self.conditions):
             await self.branch_tester.update_baseline(snapshot)
         untrusted = self.conditions.explain_untrusted_tasks(snapshot)
         if untrusted and untrusted != self._reported_untrusted:
@@ -403,8 +403,8 @@ class Worker:
         self.context.notify(event, message, task)
 
 
-def _has_only_questions(snapshot: Snapshot) -> bool:
-    """Return whether the queue is used for answers, and nothing in it needs a test run."""
+def _has_only_questions(snapshot: Snapshot, conditions: StartConditions) -> bool:
+    """Return whether the queue is used for answers, and nothing in it needs a test run here."""
     unfinished = [
         snapshot.queue.tasks[task]
         for task, scheduled in snapshot.tasks.items()
@@ -412,4 +412,5 @@ def _has_only_questions(snapshot: Snapshot) -> bool:
     ]
     if snapshot.review_branch.commits or not snapshot.queue.answers:
         return False
-    return all(task.wants_answer for task in unfinished)
+    own_tasks = [task for task in unfinished if conditions.list_allowed_agents(task, None)]
+    return all(task.wants_answer for task in own_tasks)
