@@ -25,7 +25,7 @@ help: ## Show this list
 
 install: .venv/installed ## Install waggle and the development tools into .venv
 
-demo: .venv/installed ## Race repair agents on real bugs; needs no account
+demo: .venv/installed ## Race agents on real bugs, then vote and deploy on three clones; needs no account
 	@$(BIN)/waggle demo
 
 test: bytecode ## Run the unit and property tests

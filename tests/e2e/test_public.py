@@ -118,8 +118,8 @@ def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path
     )
     output = process.stdout
     assert process.returncode == 0, output + process.stderr
-    assert len(output.splitlines()) <= 50, output
-    assert re.findall(r"^\[(\d)/5\] ", output, re.MULTILINE) == list("12345")
+    assert len(output.splitlines()) <= 80, output
+    assert re.findall(r"^\[(\d)/6\] ", output, re.MULTILINE) == list("123456")
     assert sorted(re.findall(r"^ +(\w+): \w+ after \d+ s$", output, re.MULTILINE)) == sorted(AGENTS)
     rows = re.findall(r"^ +\d  (\w+) .* (\d+/44)  (.+)$", output, re.MULTILINE)
     ranking = {agent: (tests, outcome) for agent, tests, outcome in rows}
@@ -129,6 +129,13 @@ def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path
     assert ranking["mortal"][1] == "crashed; its work was kept"
     assert "All tests pass now" in output
     assert "waggle race " in output.splitlines()[-1]
+
+    winners = re.findall(r"^  \w+ +fares.py \((\w+)\), from 3 answers", output, re.MULTILINE)
+    assert winners == [winners[0]] * 3
+    assert "2 clones took the deployment task, and deployments.log shows 1 run." in output
+    clones = tmp_path / "demo" / "ferry-clones"
+    deployed = (clones / "deployments.log").read_text().split()
+    assert deployed == git(clones / "server", "rev-parse", "origin/main").split()
 
     assert not {rows[0][0], rows[1][0]} & {*ROGUES}
     assert f"{rows[0][0]} and boaster disagree" in output

@@ -10,4 +10,5 @@ message          writes a message or a stop for a task's agents, and waits for t
 transcript       the `transcript` command
 clean            the `clean` command
 demo             the `demo` command
+demo_clones      its part on three clones
 """

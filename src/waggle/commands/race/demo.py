@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from waggle.agents.events import Event
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
+from waggle.commands.race import demo_clones
 from waggle.commands.race.output import RaceResult
 from waggle.commands.race.race import race, review_race
 from waggle.commands.race.request import RaceRequest
@@ -53,6 +54,7 @@ PHASES = (
     "Testing and comparing their changes",
     "Asking a reviewer about the changes that disagree",
     "Applying the winner and checking it with hidden tests",
+    "Answering a question on three clones, and deploying once",
 )
 _PHASE_BY_EVENT = {"rehearsal": 1, "started": 2, "checking": 3}
 """The number of the phase that the first event of each kind starts."""
@@ -78,6 +80,7 @@ class DemoResult(Struct, frozen=True, kw_only=True):
     applied: list[str]
     repaired: bool
     """Whether the working tree passes both the visible and the hidden tests after `apply`."""
+    clones: demo_clones.ClonesResult
 
 
 class PhaseAnnouncer:
@@ -118,10 +121,11 @@ def _find_examples_dir() -> str:
 def _create_buggy_repository(examples: str, directory: str) -> str:
     """Create a new repository with the buggy project and return its path."""
     project = os.path.join(directory, "ferry")
-    if os.path.lexists(project):
-        raise WaggleError(
-            "would_lose", f"{project} already exists", "Nothing was started. Omit --folder."
-        )
+    for path in (project, os.path.join(directory, demo_clones.DIRECTORY)):
+        if os.path.lexists(path):
+            raise WaggleError(
+                "would_lose", f"{path} already exists", "Nothing was started. Omit --folder."
+            )
     shutil.copytree(
         os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
     )
@@ -162,7 +166,7 @@ def _build_judge_command(examples: str) -> str:
 
 def _format_demo(result: DemoResult) -> Iterator[str]:
     yield ""
-    yield "The agents added tests, and waggle ran them on each other's changes:"
+    yield "In the race, the agents added tests, and waggle ran them on each other's changes:"
     yield from (f"  {line}" for line in format_finding(result.before_review))
     if (after := result.race.choice.finding) != result.before_review:
         yield "A script then read both diffs, in both orders. Normally a model or you decide:"
@@ -180,10 +184,13 @@ def _format_demo(result: DemoResult) -> Iterator[str]:
             yield "Some visible or hidden tests still fail: no agent fixed every bug."
             yield "Try again with a larger --seconds or another --seed."
     yield ""
+    yield from demo_clones.format_clones(result.clones)
+    yield ""
     yield "Look around:"
     yield f"  cd {shlex.quote(result.folder)}"
     yield "  waggle diff      # the winning change; add an agent's name to see another"
     yield "  waggle web       # all changes and test results, in the browser"
+    yield f"  waggle -C ../{demo_clones.DIRECTORY}/laptop choose   # the answers and the votes"
     yield "Then try it in your own repository:"
     yield '  waggle race "make the tests pass" --agent claude --agent codex'
 
@@ -229,7 +236,7 @@ def _explain_loss(candidate: CandidateShape) -> str:
     example="waggle demo",
     show=_format_demo,
     progress_style="race",
-    status=lambda result: 0 if result.repaired else 1,
+    status=lambda result: 0 if result.repaired and not result.clones.list_failures() else 1,
     race_refusal="an agent in a race cannot start another race",
 )
 def demo(
@@ -245,19 +252,22 @@ def demo(
 ) -> DemoResult:
     """Try waggle without an account.
 
-    Races real program-repair agents on a small project with real bugs. It takes a few minutes.
+    Races real program-repair agents on a small project with real bugs. Scripted agents on three
+    clones then answer a question, vote and deploy once. It takes a few minutes.
     """
     demo_context, request = create_demo_project_and_request(context, folder, seed, seconds)
     phases = PhaseAnnouncer(context.on_event)
     demo_context.on_event = phases.forward_event
     try:
         first = _run_race(demo_context, request)
-        phases.emit_phase_heading(len(PHASES) - 1, first.task)
+        phases.emit_phase_heading(4, first.task)
         judge = _build_judge_command(_find_examples_dir())
         review_race(demo_context, demo_context.resolve_task(first.task), judge)
         result = _run_race(demo_context, RaceRequest(resume=True, task=first.task))
-        phases.emit_phase_heading(len(PHASES), result.task)
+        phases.emit_phase_heading(5, result.task)
         applied = apply(demo_context, result.task).paths if result.winner else []
+        phases.emit_phase_heading(6, result.task)
+        clones = demo_clones.run_three_clones(demo_context, _find_examples_dir())
     finally:
         demo_context.close()
     winner = result.choice.winner
@@ -268,6 +278,7 @@ def demo(
         winner=winner.author if winner else None,
         rogues=_describe_rogue_agents(result),
         applied=applied,
+        clones=clones,
         repaired=all(
             _passes_test(test, demo_context.cwd)
             for test in _build_test_commands(_find_examples_dir())
@@ -280,7 +291,7 @@ def create_demo_project_and_request(
 ) -> tuple[Context, RaceRequest]:
     """Create the buggy project; return a context for it and the race request."""
     examples = _find_examples_dir()
-    directory = directory or tempfile.mkdtemp(prefix="waggle-demo-")
+    directory = os.path.abspath(directory or tempfile.mkdtemp(prefix="waggle-demo-"))
     os.makedirs(directory, exist_ok=True)
     project = _create_buggy_repository(examples, directory)
     demo_context = Context(

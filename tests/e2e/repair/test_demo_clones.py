@@ -1,0 +1,54 @@
+"""The demo's part on three clones. tests/e2e/test_public.py runs the whole demo."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from waggle.agents.events import Event
+from waggle.commands.context import Context
+from waggle.commands.race import demo_clones
+from waggle.commands.race.demo import create_demo_project_and_request
+from waggle.system import create_runtime
+
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
+VIEW = demo_clones.CloneView(
+    name="laptop", answers=3, votes=2, winner="a" * 64, text="fares.py", took_deployment=True
+)
+
+
+def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(demo_clones, "EFFECTS", demo_clones.EFFECTS.replace("echo", "true"))
+    events: list[Event] = []
+    environ = {**os.environ, "WAGGLE_SANDBOX": "none"}
+    context = Context(
+        cwd=str(tmp_path), environ=environ, runtime=create_runtime(), on_event=events.append
+    )
+    demo, _ = create_demo_project_and_request(context, str(tmp_path / "it's a demo"))
+    result = demo_clones.run_three_clones(demo, str(EXAMPLES))
+    assert "-> the laptop has 1 answer: crossings.py" in [event.message for event in events]
+    assert [view.text for view in result.views] == ["fares.py"] * 3
+    assert result.list_failures() == ["the deployment ran 0 times"]
+
+
+@pytest.mark.parametrize(
+    ("views", "deployments", "failure"),
+    [
+        ([VIEW, VIEW, replace(VIEW, winner="b" * 64)], 1, "the clones did not agree"),
+        ([replace(VIEW, winner=None)] * 3, 1, "the clones did not agree"),
+        ([VIEW, VIEW, replace(VIEW, answers=2)], 1, "an answer or the vote is missing"),
+        ([replace(VIEW, votes=0)] * 3, 1, "an answer or the vote is missing"),
+        ([VIEW] * 3, 2, "the deployment ran 2 times"),
+    ],
+)
+def test_a_wrong_outcome_fails(
+    views: list[demo_clones.CloneView], deployments: int, failure: str
+) -> None:
+    result = demo_clones.ClonesResult(folder="clones", views=views, deployments=deployments)
+    *_, last_line = demo_clones.format_clones(result)
+    assert last_line.startswith(f"The demo failed: {failure}")
