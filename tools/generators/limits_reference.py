@@ -76,13 +76,20 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         (
             "`plan` says how many tasks it left out. A longer log keeps its start and end, with\n"
             "a marker between them. A final message, including a reviewer's, is read from its\n"
-            "end."
+            "end. An answer is never cut when it is stored, but a judge sees only the start and\n"
+            "end of one that exceeds its share."
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
             "Tasks in a plan": "commands.worker.plan:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
             "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
+            "A client's final message as an answer": (
+                "clients.output.final_message:WHOLE_MESSAGE_CHARS_MAX"
+            ),
+            "Any other answer, by default": "utils.clock:CONTENT_BYTES_MAX",
+            "All answers that a judge sees": "agents.reviews.answer_vote:SHOWN_CHARS_MAX",
+            "Independent attempts at a task": "state.task_entries:INDEPENDENT_ATTEMPTS_MAX",
             "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
             "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",
             "The same, at the highest setting": "utils.clock:CONTENT_BYTES_HARD_MAX",

@@ -197,7 +197,7 @@ def test_document_output_matches(name: str, shell_session: ShellSession) -> None
 def test_expected_documents_exist() -> None:
     names = DOCUMENTS.keys()
     assert names >= {"first-race", "voting-by-hand", "crash-and-resume", "secrets-are-held"}
-    assert names >= {"three-clones", "live", "judged-elsewhere", "first-queue-run"}
+    assert names >= {"three-clones", "live", "judged-elsewhere", "first-queue-run", "three-devices"}
 
 
 def test_mismatches_are_detected(tmp_path: Path) -> None:
