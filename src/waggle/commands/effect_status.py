@@ -63,7 +63,7 @@ def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> tuple[Ta
         return body.state, body.reason
     # These are slow to load, and `status` rarely needs them.
     from waggle.ledger.requests import is_approved
-    from waggle.workqueue.effects.rule import Request, explain_missing_approval
+    from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
 
     runner = f"`waggle work` or `waggle up` on device {shorten_id(report.replica)}"
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
@@ -72,7 +72,7 @@ def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> tuple[Ta
     approved = is_approved(space, body.request)
     if approved:
         return "waiting", f"it is approved, and waits for {runner}"
-    request = Request(id=body.request, commit=body.commit, is_approved=approved)
+    request = CommitRequest(id=body.request, commit=body.commit, is_approved=approved)
     decision = explain_missing_approval(request)
     return decision.state, decision.reason
 

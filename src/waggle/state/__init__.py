@@ -29,5 +29,6 @@ costs.py             what agents cost
 query_costs.py       the cost of planning and judging queries
 file_saves.py        saves of shared files
 effects.py           requests, approvals and outcomes of external effects
+effect_tasks.py      who ordered a task's effect, and what it waits for
 registry.py          all folds that this version knows
 """

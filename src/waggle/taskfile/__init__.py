@@ -14,6 +14,7 @@ matching      pairs items with the tasks of earlier imports
 work_units    joins test-first steps with their implementations, and finds epics
 ordering      resolves dependencies
 list_plan     decides what to add, edit and remove
+line_keys     names lines equally on every device, for the keys of effects
 list_import   writes those changes
 
 QUEUE.md:

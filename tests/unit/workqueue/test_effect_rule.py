@@ -9,15 +9,15 @@ from msgspec.structs import replace
 
 from waggle.ledger.effects import Effect
 from waggle.workqueue.effects.rule import (
+    CommitRequest,
     Dependency,
     DependencyState,
     EffectFacts,
-    Request,
     decide_effect,
 )
 
 NOW_MS = 1000
-APPROVED = Request(id="r", commit="approved", is_approved=True, due_ms=NOW_MS)
+APPROVED = CommitRequest(id="r", commit="approved", is_approved=True, due_ms=NOW_MS)
 READY = EffectFacts(task="t", key="k", onto="main", tip="newest", request=APPROVED)
 DOUBT = Effect(state="in doubt", what="", run="", runner="", by="", first_ms=0)
 UNMET = [state for state in get_args(DependencyState) if state != "met"]

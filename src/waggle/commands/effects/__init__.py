@@ -2,4 +2,5 @@
 
 once     the `once` and `lock` commands
 effects  lists, requests, approves and resolves effects; configures the ledger
+service  connects the queue's effects to `work` and `up`
 """

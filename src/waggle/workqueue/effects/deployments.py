@@ -11,7 +11,7 @@ from waggle.space import LocalSpace
 from waggle.state.effect_tasks import list_ordering_devices
 from waggle.state.effects import EffectReport, list_reports
 from waggle.utils.text import shorten_id
-from waggle.workqueue.effects.presence import Change, ChangeFinder
+from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 
 
 def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
@@ -19,7 +19,7 @@ def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
     origin = get_origin(space.refresh_view(), candidate)
     if origin.base is None or origin.commit is None:
         return
-    change = Change(candidate, origin.base, origin.commit)
+    change = CandidateChange(candidate, origin.base, origin.commit)
     merge_cache = MergeCache(space.repository)
     described: set[str] = set()
     for start, is_done in reversed(_list_started_effects(space)):

@@ -21,13 +21,13 @@ from waggle.state.tasks import Task, find_task, read_task_fields
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.effects.presence import Change, ChangeFinder
+from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.rule import (
     FOREIGN_WRITER,
+    CommitRequest,
     Dependency,
     DependencyState,
     EffectFacts,
-    Request,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.worktree.commits import open_common_git
@@ -213,7 +213,7 @@ class FactReader:
             origin = get_origin(self._db, candidate)
             if origin.commit is None:
                 return Dependency(task_id, "met", answer=candidate)
-            change = Change(candidate, origin.base or f"{origin.commit}^", origin.commit)
+            change = CandidateChange(candidate, origin.base or f"{origin.commit}^", origin.commit)
             presence = self._finder.find_change(change, results)
             if presence == "missing" and candidate in self._snapshot.branch.landed:
                 # It landed in a form that only a record identifies, such as an edited squash.
@@ -259,7 +259,7 @@ class FactReader:
 
     def _find_current_request(
         self, history: Sequence[RecordedRequest], terms: str, offer: OfferedEffect
-    ) -> Request | None:
+    ) -> CommitRequest | None:
         """Return the request in force: the one that was decided last, or else the oldest."""
         space = self._space
         git = open_common_git(space.repository)
@@ -271,7 +271,7 @@ class FactReader:
             commit = git.find_commit(values[0].removeprefix("commit="))
             if commit and git.is_ancestor(commit, self._snapshot.target.commit):
                 since_ms = max(request.requested_ms, decided_ms[request.id])
-                return Request(
+                return CommitRequest(
                     id=request.id,
                     commit=commit,
                     is_approved=requests.is_approved(space, request.id),

@@ -18,11 +18,11 @@ from waggle.workqueue.integration.branch import parse_trailers
 from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
 from waggle.worktree.commits import open_common_git
 
-Presence = Literal["present", "reverted", "missing"]
+ChangePresence = Literal["present", "reverted", "missing"]
 _REVERT_NOTE = re.compile(r"^This reverts commit ([0-9a-f]{40,64})", re.MULTILINE)
 
 
-class Change(Struct, frozen=True):
+class CandidateChange(Struct, frozen=True):
     """The change of a candidate."""
 
     candidate: str
@@ -37,11 +37,13 @@ class ChangeFinder(Struct, frozen=True):
     merge_cache: MergeCache
     tip: str
 
-    def find_change(self, change: Change, successors: Collection[str] = ()) -> Presence:
+    def find_change(
+        self, change: CandidateChange, successors: Collection[str] = ()
+    ) -> ChangePresence:
         """Return what became of `change`. The candidates `successors` are allowed to undo it."""
         if self._has_all(self.tip, change):
             return "present"
-        presence: Presence = "missing"
+        presence: ChangePresence = "missing"
         deciding_commit = ""
         is_superseded = False
         for commit, message in self._list_commits_since(change.base):
@@ -57,12 +59,12 @@ class ChangeFinder(Struct, frozen=True):
                     presence, deciding_commit = "reverted", commit
         return presence
 
-    def lacks_all(self, commit: str, change: Change) -> bool:
+    def lacks_all(self, commit: str, change: CandidateChange) -> bool:
         """Return whether `commit` has no part of `change`."""
         tree = self.merge_cache.create_memory_tree(commit)
         return tree.merge_strictly(change.commit, change.base) == ()
 
-    def _has_all(self, commit: str, change: Change) -> bool:
+    def _has_all(self, commit: str, change: CandidateChange) -> bool:
         tree = self.merge_cache.create_memory_tree(commit)
         return tree.merge_strictly(change.base, change.commit) == ()
 

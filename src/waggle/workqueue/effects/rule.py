@@ -59,7 +59,7 @@ class Dependency(Struct, frozen=True):
     """The candidates that completed it, if any."""
 
 
-class Request(Struct, frozen=True, kw_only=True):
+class CommitRequest(Struct, frozen=True, kw_only=True):
     """A request to run the effect on one commit."""
 
     id: str
@@ -94,7 +94,7 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     """The key of a task of the same effect that is running."""
     terms: str = ""
     """A digest of the circumstances. A request lapses when they change."""
-    request: Request | None = None
+    request: CommitRequest | None = None
     needs_approval: bool = True
 
     @property
@@ -105,7 +105,7 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
         return self.tip
 
 
-class Decision(Struct, frozen=True):
+class EffectDecision(Struct, frozen=True):
     """The state of an effect's task, and what this device does next."""
 
     state: TaskEffectState
@@ -113,23 +113,23 @@ class Decision(Struct, frozen=True):
     action: Literal["", "request", "delay", "start"] = ""
 
 
-def decide_effect(facts: EffectFacts, now_ms: int) -> Decision:
+def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
     """Return whether the effect that `facts` describe starts at `now_ms`, or what it waits for."""
     record = facts.record
     if facts.order_problem:
-        return Decision("on hold", facts.order_problem)
+        return EffectDecision("on hold", facts.order_problem)
     if record is not None and record.state == "done":
-        return Decision(
+        return EffectDecision(
             "done", f"it has run as {facts.key}; to run it again, use `waggle task add`"
         )
     if record is not None and record.state == "running":
-        return Decision("running", f"it was started on device {shorten_id(record.runner)}")
+        return EffectDecision("running", f"it was started on device {shorten_id(record.runner)}")
     decision = _check_dependencies(facts) or _check_queue(facts) or _check_request(facts, now_ms)
     if record is None or record.state == "open":
         return decision
     if facts.can_resolve_doubt and decision.action == "start":
         return decision
-    return Decision(
+    return EffectDecision(
         "in doubt",
         f"it may have happened ({_describe_end(record)}). Check whether it did, then run "
         f"{format_resolve_commands(facts.key)}",
@@ -144,7 +144,7 @@ def _describe_end(record: Effect) -> str:
     return ": ".join(parts) or "no outcome was recorded"
 
 
-def _check_dependencies(facts: EffectFacts) -> Decision | None:
+def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
     rewire = f"`waggle task edit {shorten_id(facts.task)} --depends TASK` changes what it needs"
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
         for dependency in facts.dependencies:
@@ -153,42 +153,46 @@ def _check_dependencies(facts: EffectFacts) -> Decision | None:
                 reason = template.format(
                     other=other, onto=facts.onto, rewire=rewire, foreign=FOREIGN_WRITER
                 )
-                return Decision(state, reason)
+                return EffectDecision(state, reason)
     if facts.is_target_stale:
-        return Decision("failed", f"it was not started, because {facts.onto} could not be fetched")
+        return EffectDecision(
+            "failed", f"it was not started, because {facts.onto} could not be fetched"
+        )
     return None
 
 
-def _check_queue(facts: EffectFacts) -> Decision | None:
+def _check_queue(facts: EffectFacts) -> EffectDecision | None:
     if facts.has_pending_revert:
-        return Decision("waiting", f"it waits until a rejected change is reverted on {facts.onto}")
+        return EffectDecision(
+            "waiting", f"it waits until a rejected change is reverted on {facts.onto}"
+        )
     if facts.is_paused:
-        return Decision("waiting", "work is paused; `waggle resume` ends the pause")
+        return EffectDecision("waiting", "work is paused; `waggle resume` ends the pause")
     if facts.is_stopped:
         command = f"waggle remark {shorten_id(facts.task)} TEXT"
-        return Decision("on hold", f"it was stopped; `{command}` continues it")
+        return EffectDecision("on hold", f"it was stopped; `{command}` continues it")
     if facts.failure:
-        return Decision("failed", facts.failure)
+        return EffectDecision("failed", facts.failure)
     if facts.running_key:
-        return Decision("waiting", f"it waits for {facts.running_key} to end")
+        return EffectDecision("waiting", f"it waits for {facts.running_key} to end")
     return None
 
 
-def _check_request(facts: EffectFacts, now_ms: int) -> Decision:
+def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
     request = facts.request
     if request is None:
-        return Decision("waiting", action="request")
+        return EffectDecision("waiting", action="request")
     if facts.needs_approval and not request.is_approved:
         return explain_missing_approval(request)
     if now_ms < request.due_ms:
-        return Decision("waiting", "it lets other devices go first, as `after` asks", "delay")
-    return Decision("running", f"it is starting on commit {facts.commit[:12]}", "start")
+        return EffectDecision("waiting", "it lets other devices go first, as `after` asks", "delay")
+    return EffectDecision("running", f"it is starting on commit {facts.commit[:12]}", "start")
 
 
-def explain_missing_approval(request: Request) -> Decision:
+def explain_missing_approval(request: CommitRequest) -> EffectDecision:
     """Return the state of a task whose `request` is undecided or refused."""
     command = f"waggle effects approve {shorten_id(request.id)}"
     advice = f"`{command}` lets it run on commit {request.commit[:12]}"
     if request.is_approved is None:
-        return Decision("needs approval", advice)
-    return Decision("refused", f"the operator refused it; {advice}")
+        return EffectDecision("needs approval", advice)
+    return EffectDecision("refused", f"the operator refused it; {advice}")

@@ -39,7 +39,7 @@ from waggle.utils.ids import get_writer_name
 from waggle.view.accepted_vector import join_accepted_head_ids
 from waggle.workqueue.effects.facts import FactReader, build_request_values, explain_invalid_order
 from waggle.workqueue.effects.launcher import Launcher
-from waggle.workqueue.effects.rule import Decision, EffectFacts, decide_effect
+from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_effect
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
@@ -66,7 +66,7 @@ class EffectContext(Struct, frozen=True, kw_only=True):
     labels: tuple[str, ...] = ()
 
 
-class _Failure(Struct, frozen=True):
+class _FailedTry(Struct, frozen=True):
     reason: str
     count: int
     retry_ms: int
@@ -81,8 +81,8 @@ class EffectService:
         self._now_ms = space.runtime.now_ms
         self._merge_cache = MergeCache(space.repository)
         self._launcher = Launcher(space, context.environ, context.worktrees_dir)
-        self._failures: dict[str, _Failure] = {}
-        self._announced: dict[str, Decision] = {}
+        self._failures: dict[str, _FailedTry] = {}
+        self._announced: dict[str, EffectDecision] = {}
         self._seen_log = ""
         self._last_round_ms = 0
         self._ledger_interval_ms = 0
@@ -141,7 +141,7 @@ class EffectService:
                     return  # what was read is out of date for the other tasks
             except (WaggleError, OSError) as error:
                 self._record_failure(key, _describe_error(error))
-                self._report(task, Decision("failed", _describe_error(error)))
+                self._report(task, EffectDecision("failed", _describe_error(error)))
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -205,7 +205,7 @@ class EffectService:
     def _record_failure(self, key: str, reason: str) -> None:
         count = self._failures[key].count if key in self._failures else 0
         delay_ms = RETRY_DELAYS_MS[min(count, len(RETRY_DELAYS_MS) - 1)]
-        self._failures[key] = _Failure(reason, count + 1, self._now_ms() + delay_ms)
+        self._failures[key] = _FailedTry(reason, count + 1, self._now_ms() + delay_ms)
 
     # --- acting ----------------------------------------------------------------------------------
 
@@ -310,7 +310,9 @@ class EffectService:
                 withdrawal = EffectReport(task=task, offer=report.offer, state="withdrawn")
                 self._append(report.offer, withdrawal, *self._build_releases(report.offer, task))
 
-    def _report(self, task: Task, decision: Decision, facts: EffectFacts | None = None) -> None:
+    def _report(
+        self, task: Task, decision: EffectDecision, facts: EffectFacts | None = None
+    ) -> None:
         """Tell the user and the other devices about `decision`, if it is news to them."""
         name = task.body.assignee
         is_news = self._announced.get(task.id) != decision

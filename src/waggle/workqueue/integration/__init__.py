@@ -3,6 +3,7 @@
 model            the queue's state as plain values
 loader           reads that state from the view
 duplicate_tasks  removes tasks that several devices imported from the same line
+effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch
 landing_rules    which candidates need a review before they land
 merge_order      which candidate is merged next

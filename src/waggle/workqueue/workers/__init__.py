@@ -8,6 +8,7 @@ start_conditions    whether a worker may start agents, and on which tasks
 shutdown            stops a worker in time and hands its tasks over
 worker_checkpoints  when a worker pushes its agents' checkpoints
 companion           runs a forge's reconciler beside the agents
+effect_rounds       runs this device's effects beside the agents
 worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
 delivery            judges and publishes what an agent submitted
