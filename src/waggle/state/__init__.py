@@ -11,6 +11,9 @@ default_task.py      the task to use when a caller names none
 agent_names.py       agent names that could mean several candidates
 assignees.py         whether an agent may start a task now
 claims.py            who is working on which task
+fences.py            claims that keep older versions off a task
+voters.py            who decides a task, and by which rule
+answers.py           which answers a change or an effect was based on
 runs.py              agents' attempts and their checkpoints
 remarks.py           review comments that sent candidates back
 steering.py          messages to running agents, and requests that they stop

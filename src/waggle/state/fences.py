@@ -8,15 +8,11 @@ from __future__ import annotations
 
 from waggle.log.entry import Agent, Body
 from waggle.space import Draft, LocalSpace
-from waggle.state import claims
-from waggle.state.tasks import WANTS_ANSWER, WANTS_ATTEMPTS
+from waggle.state import claims, task_lists
 from waggle.utils.ids import get_writer_replica
 
 RENEWAL_MARGIN_MS = claims.LEASE_S_MAX * 1000 // 2
 """A fence is renewed once it has less time left than this."""
-_FENCED_TASKS = f"""SELECT id FROM task WHERE +visible = 1 AND +state = 'open' AND id IN (
-  SELECT id FROM task WHERE {WANTS_ANSWER} UNION ALL SELECT id FROM task WHERE {WANTS_ATTEMPTS}
-  UNION ALL SELECT task FROM task_dep WHERE needs IN (SELECT id FROM task WHERE {WANTS_ANSWER}))"""
 
 
 def update_fences(space: LocalSpace) -> bool:
@@ -24,7 +20,7 @@ def update_fences(space: LocalSpace) -> bool:
     with space.lift_view_filter():
         db = space.refresh_view()
     now_ms = space.runtime.now_ms()
-    needed = {task for (task,) in db.execute(_FENCED_TASKS)}
+    needed = task_lists.list_open_tasks_needing_newer_workers(db)
     fences = claims.list_fences(db, now_ms)
     lasting = {fence.task for fence in fences if fence.ends_ms > now_ms + RENEWAL_MARGIN_MS}
     # Only its writer can renew a claim, and that device may be gone. So a new one is written.

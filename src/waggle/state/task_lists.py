@@ -18,6 +18,8 @@ from waggle.state.tasks import (
     HAS_TARGET,
     READY,
     STUCK,
+    WANTS_ANSWER,
+    WANTS_ATTEMPTS,
     Task,
     row_to_task,
 )
@@ -119,6 +121,17 @@ def list_recently_added_by(db: sqlite3.Connection, writer: str, searched: int) -
     newest = "SELECT * FROM task INDEXED BY task_at WHERE visible = 1 ORDER BY at DESC LIMIT ?"
     query = f"SELECT {COLUMNS} FROM ({newest}) WHERE by = ? ORDER BY at DESC"
     return [row_to_task(db, row) for row in db.execute(query, (searched, writer))]
+
+
+def list_open_tasks_needing_newer_workers(db: sqlite3.Connection) -> set[str]:
+    """Return the open tasks that ask for an answer or several attempts, or depend on an answer."""
+    questions = f"SELECT id FROM task WHERE {WANTS_ANSWER}"
+    rows = db.execute(
+        f"""SELECT id FROM task WHERE +visible = 1 AND +state = 'open' AND id IN (
+        {questions} UNION ALL SELECT id FROM task WHERE {WANTS_ATTEMPTS}
+        UNION ALL SELECT task FROM task_dep WHERE needs IN ({questions}))"""
+    )
+    return {task for (task,) in rows}
 
 
 def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:

@@ -6,6 +6,7 @@ hidden_tests       tests that agents cannot see
 judge              asks an agent which of several values is correct
 reviewer           asks an agent whether a candidate solves its task
 pair_review        asks the reviewer which of two candidates is better
+answer_vote        has judges vote on answers, and records the winner
 task_changes       separates one task's changes from those of other tasks
 instruction_files  files in a candidate that a reviewer must not obey
 """

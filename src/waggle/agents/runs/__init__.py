@@ -1,6 +1,8 @@
 """One run of one agent, from its sandbox to its submission.
 
-attempt           runs one agent
+attempt           runs one agent, and records the outcome
+agent_run         supervises its process
+run_answers       finds and publishes the answer that it gave
 run_context       the settings and resources that attempts share
 checkpointer      takes checkpoints during a run and a final one at its end
 conversation      resumes its conversation and follows its output
@@ -12,7 +14,10 @@ client_sandbox    starts one in a sandbox with those settings
 denied_hosts      the hosts that the network allow-list denied to a run
 instructions      the instructions that clients get after the task
 prompts           stores prompts of any length
-task_text         the hash of the text that agents see, and the candidates made for another
+task_text         the text that agents see, and the candidates made for another
+text_versions     the hashes of that text
+chosen_answers    reads which answer completes a task
+answer_states     stores that as the task's state
 reports           the claims, commit message or question that an agent reports
 side_commits      work that an agent left on branches or in stashes
 uncaptured_files  work in a run directory that is missing from the candidate

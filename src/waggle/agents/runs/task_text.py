@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from waggle.space import LocalSpace
     from waggle.state.tasks import Task
 
-OUTDATED_REASON = "out of date: the task was edited or got a message since it was made"
+OUTDATED_REASON = (
+    "out of date: the task was edited or got a message or a new answer since it was made"
+)
 _GIVEN_ANSWER = """
 
 This task depends on an earlier question. The fenced text is that question and the answer that was

@@ -9,5 +9,6 @@ reset_times          when a usage limit ends
 refusals             the tool calls that a client refused to run
 usage_meter          adds up a run's tokens and cost
 final_message        collects an agent's final message
+answer_text          reads an answer or votes from it
 self_reported_tests  test counts as an agent reports them
 """

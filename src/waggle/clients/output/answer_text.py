@@ -17,7 +17,7 @@ _CONFIDENCE_LINE = re.compile(r"[*_ ]*CONFIDENCE[*_]*:[*_ ]*(100|[0-9]{1,2})[%*_
 _VOTE_LINE = re.compile(r"[-*_` ]*VOTE ([0-9]{1,4})[*_]*:[*_ ]*(UP|DOWN)\b(.*)", re.IGNORECASE)
 
 
-class Answer(Struct, frozen=True):
+class ParsedAnswer(Struct, frozen=True):
     """An answer, and how sure its author says that it is, in percent."""
 
     text: str
@@ -31,7 +31,7 @@ class AnswerVote(Struct, frozen=True):
     reason: str
 
 
-def parse_answer(message: str) -> Answer:
+def parse_answer(message: str) -> ParsedAnswer:
     """Return `message` without colors, its line `CONFIDENCE: N`, and an `ANSWER:` at its start."""
     lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
     confidence = None
@@ -43,7 +43,7 @@ def parse_answer(message: str) -> Answer:
     text = "\n".join(lines).lstrip("\n").rstrip()
     if marker := _ANSWER_LINE.match(text):
         text = text[marker.end() :].lstrip()
-    return Answer(text, confidence)
+    return ParsedAnswer(text, confidence)
 
 
 def find_marked_answer(message: str) -> str:

@@ -1,6 +1,7 @@
 """Commands for tasks.
 
-edit           adds, edits, completes and removes tasks
+add            adds tasks
+edit           edits, completes and removes tasks
 claims         takes, renews and releases claims
 listing        lists and shows tasks
 text_edits     what a new text means for runs and candidates

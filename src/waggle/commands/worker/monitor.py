@@ -67,6 +67,10 @@ class WorkerMonitor:
                 self._asking_tasks.remove(task)
                 message = f"{title}: the agent asks: {item.reason}"
                 self._send("question", message, task=task, title=title, text=item.reason)
+            elif item.round and item.round.hold and self._candidates & {*item.round.results}:
+                self._candidates.difference_update(item.round.results)
+                message = f"{title}: needs review: {item.round.hold}"
+                self._send("review", message, task=task, title=title, text=item.round.hold)
             elif task in snapshot.queue.uncompared:
                 continue  # the comparison may leave nothing to review
             elif item.state == "review" and item.candidate in self._candidates:

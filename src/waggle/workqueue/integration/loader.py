@@ -134,9 +134,9 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
-    tasks = apply_issue_links(apply_chosen_answers(tasks, answers), records)
+    tasks = apply_chosen_answers(tasks, answers)
     return QueueState(
-        tasks=hold_effect_tasks(space, tasks),
+        tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
         answers=answers,
         candidates=queued_candidates,
         attempts=attempts,

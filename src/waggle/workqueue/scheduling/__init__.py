@@ -5,6 +5,8 @@ snapshot           that state together with the branches built from it
 target_queue       narrows the queue to one target
 landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
+rounds             counts the independent attempts at a task
+usage_limits       which clients are at a usage limit
 task_states        marks tasks as done or reopens them
 leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast

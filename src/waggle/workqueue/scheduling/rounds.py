@@ -22,7 +22,7 @@ from waggle.workqueue.integration.model import (
 )
 
 
-class Round(Struct, frozen=True, kw_only=True):
+class AttemptRound(Struct, frozen=True, kw_only=True):
     """How far the independent attempts at a task have come."""
 
     wanted: int
@@ -72,7 +72,7 @@ def find_open_round(
     candidate_ids: Sequence[str],
     based_on: frozenset[str],
     now_ms: int,
-) -> Round | None:
+) -> AttemptRound | None:
     """Return the round of the unfinished `task`, or None if ordinary attempts and retries apply.
 
     `based_on` are the current results of its dependencies.
@@ -98,7 +98,7 @@ def find_open_round(
     if not results and (is_complete or task.attempts < 2):
         return None
     holder = queue_state.holders.get(task.id)
-    return Round(
+    return AttemptRound(
         wanted=task.attempts,
         ended=len(ended_ms_by_author),
         claims=holder.worker_claims if holder else {},

@@ -26,7 +26,7 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
-from waggle.workqueue.scheduling.rounds import Round, find_open_round
+from waggle.workqueue.scheduling.rounds import AttemptRound, find_open_round
 
 ATTEMPTS_MAX = 3
 """A task fails after this many failed attempts. Editing the task resets the count."""
@@ -52,7 +52,9 @@ DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
 _STOPPED_REASON = "`waggle remark {} TEXT` continues it"
 
-TEXT_CHANGED_REASON = "it was edited or got a message, so its candidate needs a revision"
+TEXT_CHANGED_REASON = (
+    "it was edited or got a message or a new answer, so its candidate needs a revision"
+)
 
 TaskState = Literal[
     "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped", "stopped"
@@ -80,7 +82,7 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """Whether its next attempt revises `candidate` in response to feedback."""
     shares_target_failure: bool = False
     """Whether it has failed only as the target does, and so is retried once that changes."""
-    round: Round | None = None
+    round: AttemptRound | None = None
     """Its independent attempts, until one of their results is chosen."""
 
     @property
@@ -261,7 +263,7 @@ def _compute_task_state(  # noqa: PLR0911 - one return for each rule
 def _compute_round_state(
     queue_state: QueueState,
     task: QueuedTask,
-    current: Round,
+    current: AttemptRound,
     attempts: Sequence[Attempt],
     now_ms: int,
 ) -> ScheduledTask:

@@ -1,6 +1,7 @@
 """The worker: the process that runs agents and keeps the branch tested.
 
 worker              takes tasks, runs attempts and lands their candidates
+task_starter        picks and claims its next task
 running_attempts    the slots, claims and errors of a worker's attempts
 background          jobs whose exceptions must not be lost
 worker_setup        a worker's options and dependencies

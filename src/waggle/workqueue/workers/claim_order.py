@@ -12,7 +12,7 @@ from waggle.state import claims
 from waggle.utils.ids import get_writer_replica
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
-from waggle.workqueue.scheduling.rounds import Round
+from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import has_started_since_claim
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
@@ -43,7 +43,7 @@ class ClaimOrder(Struct, frozen=True):
         """Return the number of claims in force on a task."""
         return len(claims.list_active_claims(self.space.refresh_view(), task, self.now_ms()))
 
-    def has_place(self, current: Round, claim: str = "") -> bool:
+    def has_place(self, current: AttemptRound, claim: str = "") -> bool:
         """Return whether `claim`, or else a new one, is among the first for the free places.
 
         The workers of one device take turns, because they share its runs and may share agents.

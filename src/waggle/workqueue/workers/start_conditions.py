@@ -17,7 +17,7 @@ from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_en
 from waggle.workqueue.integration.loader import get_vendor
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
-from waggle.workqueue.scheduling.rounds import Round
+from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
 from waggle.workqueue.workers.worker_setup import WorkerOptions
@@ -168,7 +168,7 @@ class StartConditions(Struct, frozen=True):
         backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
         return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
 
-    def list_allowed_agents(self, task: QueuedTask, current: Round | None) -> list[str]:
+    def list_allowed_agents(self, task: QueuedTask, current: AttemptRound | None) -> list[str]:
         """Return the agents that may attempt `task` in its `current` round, ignoring limits."""
         finished = current.agents if current else frozenset()
         return [

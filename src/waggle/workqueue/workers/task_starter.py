@@ -15,7 +15,7 @@ from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, Qu
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
-from waggle.workqueue.scheduling.rounds import Round
+from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import (
     JOIN_DELAY_MS,
     ScheduledTask,
@@ -97,7 +97,7 @@ class TaskStarter:
             and not snapshot.tasks[task].round
         )
 
-    def _can_advance_round(self, task: QueuedTask, current: Round) -> bool:
+    def _can_advance_round(self, task: QueuedTask, current: AttemptRound) -> bool:
         agents = self._worker.conditions.list_allowed_agents(task, current)
         return current.is_decision_due or bool(agents and current.has_free_place)
 

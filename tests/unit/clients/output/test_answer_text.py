@@ -2,16 +2,16 @@
 
 import pytest
 
-from waggle.clients.output.answer_text import Answer, AnswerVote, parse_answer, parse_votes
+from waggle.clients.output.answer_text import AnswerVote, ParsedAnswer, parse_answer, parse_votes
 from waggle.clients.output.final_message import MESSAGE_CHARS_MAX, FinalMessage
 
 
 @pytest.mark.parametrize(
     ("message", "expected"),
     [
-        ("**ANSWER:** B\r\n\r\n**CONFIDENCE:** 80%\r\n", Answer("B", 80)),
-        ("\x1b[1mB\x1b[0m\nCONFIDENCE: 0", Answer("B", 0)),
-        ("CONFIDENCE: 100", Answer("", 100)),
+        ("**ANSWER:** B\r\n\r\n**CONFIDENCE:** 80%\r\n", ParsedAnswer("B", 80)),
+        ("\x1b[1mB\x1b[0m\nCONFIDENCE: 0", ParsedAnswer("B", 0)),
+        ("CONFIDENCE: 100", ParsedAnswer("", 100)),
     ],
 )
 def test_markers_are_not_part_of_an_answer(message, expected):
@@ -23,7 +23,7 @@ def test_markers_are_not_part_of_an_answer(message, expected):
     ["Because.\nANSWER: B", "B\nCONFIDENCE: 101", "```\nCONFIDENCE: 5\n```", "  indented\n\ttab"],
 )
 def test_everything_else_is(message):
-    assert parse_answer(message) == Answer(message)
+    assert parse_answer(message) == ParsedAnswer(message)
 
 
 def test_a_streamed_message_is_kept_whole():
