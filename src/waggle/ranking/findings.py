@@ -89,7 +89,7 @@ def compute_finding(
         return plain
     outdated = _find_outdated_tests(plain, ranked)
     if first.is_outdated:
-        cause = "the task was edited or got a message"
+        cause = "the task was edited or got a message or a new answer"
         return replace(plain, line=f"{first.name}'s change is out of date: {cause}")
     if first.id not in passing:
         return outdated or plain

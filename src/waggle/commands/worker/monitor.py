@@ -70,7 +70,15 @@ class WorkerMonitor:
             elif item.round and item.round.hold and self._candidates & {*item.round.results}:
                 self._candidates.difference_update(item.round.results)
                 message = f"{title}: needs review: {item.round.hold}"
-                self._send("review", message, task=task, title=title, text=item.round.hold)
+                candidate = item.round.results[0]
+                self._send(
+                    "review",
+                    message,
+                    task=task,
+                    title=title,
+                    candidate=candidate,
+                    text=item.round.hold,
+                )
             elif task in snapshot.queue.uncompared:
                 continue  # the comparison may leave nothing to review
             elif item.state == "review" and item.candidate in self._candidates:

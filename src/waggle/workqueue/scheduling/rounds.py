@@ -25,6 +25,7 @@ from waggle.workqueue.integration.model import (
 class AttemptRound(Struct, frozen=True, kw_only=True):
     """How far the independent attempts at a task have come."""
 
+    task: str
     wanted: int
     ended: int
     claims: Mapping[str, str]
@@ -60,8 +61,11 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
             return f"{text}; `waggle work` chooses the result"
         if self.has_free_place and self.ended:
             text += ", waiting for another agent or device"
-        if self.results and self.missing:
+        if self.missing and len(self.results) == 1:
             text += f"; `waggle approve {shorten_id(self.results[0])}` decides now"
+        elif self.missing and self.results:
+            ranking = f"waggle choose {shorten_id(self.task)}"
+            text += f"; `{ranking}` ranks them, and `waggle approve CANDIDATE` decides now"
         return text
 
 
@@ -99,6 +103,7 @@ def find_open_round(
         return None
     holder = queue_state.holders.get(task.id)
     return AttemptRound(
+        task=task.id,
         wanted=task.attempts,
         ended=len(ended_ms_by_author),
         claims=holder.worker_claims if holder else {},
