@@ -102,8 +102,3 @@ def _classify_fork(scan: LogScan, *, is_proven: bool) -> Literal["no", "open", "
     if scan.has_multiple_histories:
         return "settled"
     return "heard" if is_proven else "no"
-
-
-def format_trust_command(replica: str) -> str:
-    """Return the command that trusts `replica` on another device, even one that has not seen it."""
-    return f"waggle members trust {replica} --operator"

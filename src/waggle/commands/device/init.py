@@ -25,7 +25,6 @@ from waggle.logstore.commit import add_allowed_signers
 from waggle.logstore.segments import collect_diverged_entries
 from waggle.onboarding.installer import Change, plan_edits
 from waggle.space import Runtime
-from waggle.state.replicas import format_trust_command
 from waggle.store import config, identity, operator_key
 from waggle.store.identity import Identity
 from waggle.store.journal import JOURNAL_FILE, Journal

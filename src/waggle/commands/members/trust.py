@@ -17,7 +17,7 @@ from waggle.commands.members.output import (
 from waggle.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log import statements
-from waggle.state.replicas import Replica, format_trust_command, list_replicas
+from waggle.state.replicas import Replica, list_replicas
 from waggle.state.retirement import get_retired_replicas
 from waggle.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model

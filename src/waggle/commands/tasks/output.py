@@ -389,6 +389,12 @@ def list_lost_claims(context: Context) -> list[LostClaim]:
     ]
 
 
+def _describe_holder(holder: str, until: str | None) -> str:
+    if is_effect_writer(holder):
+        return "an effect: see `waggle effects`"
+    return f"claimed by {format_writer(holder)} until {until}"
+
+
 def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
     if task.answer:
@@ -406,10 +412,8 @@ def _list_annotations(task: TaskRow) -> list[str]:
         annotations.append(f"onto {sanitize_line(task.onto, 40)}")
     if task.review:
         annotations.append("needs approval")
-    if task.holder and is_effect_writer(task.holder):
-        annotations.append("an effect: see `waggle effects`")
-    elif task.holder:
-        annotations.append(f"claimed by {format_writer(task.holder)} until {task.until}")
+    if task.holder:
+        annotations.append(_describe_holder(task.holder, task.until))
     if task.mine == "lost":
         annotations.append("you lost your claim")
     annotations += [f"conflict in {name}" for name in task.conflicts]
