@@ -99,7 +99,7 @@ def _explain_ranking(places: Sequence[Place], decision: AnswerDecision) -> str:
     chosen = decision.chosen
     reason = _explain_lead(places, decision)
     if chosen is None:
-        return f"No answer is chosen yet; {leader.name}'s leads because {reason}"
+        return f"No answer is chosen yet; the one by {leader.name} leads because {reason}"
     if chosen.result != leader.result:
         return f"{chosen.name}'s answer was chosen, and stands although {leader.name}'s now leads"
     if leader.ruled > 0:

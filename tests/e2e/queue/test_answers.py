@@ -278,9 +278,34 @@ def test_a_queue_of_questions_runs_no_tests(team):
     team.commit({".waggle.toml": f'tests = ["touch {team.marks}/tested"]\n'})
     team.git("push", "-q")
     task = team.add_task("Which?", "--answer")
-    run(team, "work", "--land", say("ann", "Amber"))
+    team.add_task("Deploy", "--assignee=deploy", "--depends", task)
+    assert "assigned to deploy" in team.waggle("work", "--land", say("ann", "Amber")).out
     assert read_state(team, task) == "done"
     assert not (team.marks / "tested").exists()
+
+
+def test_a_change_that_is_added_later_gets_a_baseline_before_its_agent(team):
+    team.add_task("Which?", "--answer")
+    add_task = f"{sys.executable} -m waggle task add later"
+    script = f'if [ -n "$WAGGLE_ANSWER" ]; then {add_task}; else echo > later.txt; fi'
+    worked = run(team, "work", "--land", f"--agent=ann=sh -c {shlex.quote(script)}")
+    events = [item["event"] for item in worked.events if item["event"] in {"started", "target"}]
+    assert events[:3] == ["started", "target", "started"]
+    assert team.list_changes() == {"later"}
+
+
+@pytest.mark.parametrize("is_race", [False, True])
+def test_an_edited_question_is_asked_again_by_the_advised_command(team, is_race):
+    agent = "--agent=ann=head -n1"
+    if is_race:
+        task = run(team, "race", "--answer", "Amber", agent).result["task"]
+    else:
+        task = team.add_task("Amber", "--answer")
+        run(team, "work", agent)
+    advice = team.json("task", "edit", task, "--title=Blue")["effect"].split("`")[1].split()
+    assert advice[1] == ("race" if is_race else "work")
+    run(team, *advice[1:], *[agent] * (not is_race))
+    assert (read_state(team, task), read_winner(team, task)) == ("done", "Blue")
 
 
 def test_claims_keep_older_versions_off_until_the_tasks_are_done(team):

@@ -128,3 +128,17 @@ def test_only_the_assignee_is_offered_a_task_and_can_take_it(project: Workspace)
         assert not ann.call("task_take", task=task)["claimed"]
         taken = ann.call("task_take", as_="claude:opus")
         assert (taken["claimed"], taken["task"]["id"]) == (True, task)
+
+
+def test_an_agent_delegates_a_question_and_reads_the_answer_and_the_dissent(project):
+    with connect_agent(project, name="ann") as ann:
+        task = ann.call("task_add", title="Which?", answer=True, attempts=2)["task"]["id"]
+        own = ann.call("publish", task=task, text="Amber")["candidate"]["id"]
+        ann.call("vote", candidate=own, score=0, reason="too bright", as_="cy")
+        assert project.waggle("work", "--agent=bob=echo Blue").status == 0
+        answers = ann.call("choose", task=task)["answers"]
+        assert "Blue" in str(ann.call("prime")["sections"])
+    assert answers["chosen"]["text"] == "Blue"
+    assert [(item["text"], item["votes"][0]["reason"]) for item in answers["others"]] == [
+        ("Amber", "too bright")
+    ]

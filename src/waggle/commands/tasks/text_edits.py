@@ -63,7 +63,8 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
     for task in worked_on:
         name = shorten_id(task.id)
         cached = status_cache.find_task(space.store_dir, task.id)
-        is_open = cached.state != "done" if cached else task.state == "open"
+        stored_state = context.resolve_task(task.id).state  # the refresh may have reopened it
+        is_open = cached.state != "done" if cached else stored_state == "open"
         if status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True):
             effects.append(f"task {name} has landed, so the new text has no effect; add a new task")
         elif any(
@@ -76,5 +77,6 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
             effects.append(f"task {name} is done, so the new text has no effect")
         elif outdated := [*task_text.find_outdated_candidates(space, task)]:
             hint = leaderboard.format_revision_hint(space, task.id, outdated[-1])
-            effects.append(f"the work on task {name} is out of date and cannot land; {hint}")
+            outcome = "be chosen" if task.body.wants_answer else "land"
+            effects.append(f"the work on task {name} is out of date and cannot {outcome}; {hint}")
     return effects

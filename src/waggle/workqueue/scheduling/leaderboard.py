@@ -21,7 +21,7 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
 from waggle.state.forge import read_revision_runs
-from waggle.state.runs import list_rebased_candidates
+from waggle.state.runs import list_race_tasks, list_rebased_candidates
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.state.voters import count_deciding_votes, get_task_rule
 from waggle.utils.ids import get_writer_replica
@@ -100,7 +100,10 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
 
 def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
     """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
-    is_queued = candidates.get_origin(space.refresh_view(), candidate).worked
+    db = space.refresh_view()
+    is_queued = bool(candidates.get_origin(db, candidate).worked)
+    if find_task(db, task).body.wants_answer:
+        is_queued = task not in list_race_tasks(db)
     command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"
     return (
         f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "

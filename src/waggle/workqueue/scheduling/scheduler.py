@@ -341,6 +341,8 @@ def _compute_unblocked_task_state(
         if finding := queue_state.findings.get(task.id):
             summary = f"{finding.line}; {summary}"
         return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
+    if task.assignee and not reason:
+        reason = f"assigned to {task.assignee}"
     return ScheduledTask(
         task=task.id,
         state="ready",

@@ -254,7 +254,7 @@ class Worker:
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
                 self._notify("warning", warning)
-        if self.branch_tester.tests.onto or not _has_only_questions(snapshot, self.conditions):
+        if self.branch_tester.tests.onto or _needs_baseline(snapshot, self.conditions):
             await self.branch_tester.update_baseline(snapshot)
         untrusted = self.conditions.explain_untrusted_tasks(snapshot)
         if untrusted and untrusted != self._reported_untrusted:
@@ -403,14 +403,16 @@ class Worker:
         self.context.notify(event, message, task)
 
 
-def _has_only_questions(snapshot: Snapshot, conditions: StartConditions) -> bool:
-    """Return whether the queue is used for answers, and nothing in it needs a test run here."""
+def _needs_baseline(snapshot: Snapshot, conditions: StartConditions) -> bool:
+    """Return whether the worker may have changes to test, and not only answers or effects."""
+    if snapshot.review_branch.commits:
+        return True
+    if not snapshot.queue.answers:  # broken tests are reported before the first task arrives
+        return bool(conditions.options.agents)
     unfinished = [
         snapshot.queue.tasks[task]
         for task, scheduled in snapshot.tasks.items()
         if scheduled.state not in {"done", "dropped"}
     ]
-    if snapshot.review_branch.commits or not snapshot.queue.answers:
-        return False
-    own_tasks = [task for task in unfinished if conditions.list_allowed_agents(task, None)]
-    return all(task.wants_answer for task in own_tasks)
+    changes = (task for task in unfinished if not task.wants_answer)
+    return any(conditions.list_allowed_agents(task, None) for task in changes)
