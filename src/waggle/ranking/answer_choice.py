@@ -16,7 +16,7 @@ from waggle.ranking.track_records import UNTRUSTED_GROUP
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import shorten_id
 
-ANSWER_FILE = "answer.md"
+ANSWER_FILE = "waggle-answer.md"
 """The only file of a candidate whose answer is too long for its entry."""
 
 

@@ -22,7 +22,8 @@ AGENT = """\
 color=$(grep -E -m1 '^(Amber|Blue|Coral)$')
 if [ -n "$WAGGLE_ANSWER" ]; then echo "$1"; else echo "$color" > "$WAGGLE_TASK.txt"; fi
 """
-JUDGE = """/^# Answer/ { n = $3 } /^> / { print "VOTE " n ": " ($2 == mine ? "UP" : "DOWN") }"""
+JUDGE = """/^# Answer/ { n = $3 } /^> / {
+print "VOTE " n ": " (n == 1 || $2 == mine ? "UP" : "DOWN") }"""
 DEPLOYMENT = """\
 echo "$WAGGLE_COMMIT $(git -C {hub} rev-parse main) $(cat ./*.txt | xargs)" >> {marks}/deployed
 [ ! -s {marks}/victim ] || kill -KILL "$(cat {marks}/victim)" "$PPID" "$$"
@@ -56,7 +57,7 @@ class Chain:
             team.set_online(device, is_online=True)
 
     def start_worker(self, device, *, lands):
-        """Start a worker whose judge favors its own answer, and that waits for no dead worker."""
+        """Start a worker whose judge is biased, and that waits for no dead worker."""
         color = COLORS[self.devices.index(device)]
         judge = shlex.join(["awk", "-v", f"mine={color}", f'{JUDGE} END {{ print "APPROVE" }}'])
         agent = f"--agent=painter=sh {self.team.agents}/agent.sh {color}"

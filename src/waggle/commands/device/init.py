@@ -161,7 +161,7 @@ def _format_init(result: Initialised) -> Iterator[str]:
 def _format_next_steps(result: Initialised) -> Iterator[str]:
     if result.trust_command:
         yield "if you have other devices, run this on them (it accepts several ids):"
-        yield f"    {result.trust_command}"
+        yield f"  {result.trust_command}"  # four spaces would mark it as a proposed setting
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
         yield "next: waggle sync"

@@ -427,7 +427,7 @@ def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
     if result.trust_command:
         place = "on each of them" if result.others else "on that device"
         yield f"to be trusted in return, run this {place}, unless you already have:"
-        yield f"    {result.trust_command}"
+        yield f"  {result.trust_command}"
 
 
 ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]

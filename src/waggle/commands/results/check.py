@@ -123,7 +123,8 @@ def check(
     candidate = context.resolve_candidate(candidate, newest=True)
     task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
     selected = lookup.load_candidate(context, candidate)
-    lookup.refuse_text(selected, "nothing was checked")
+    if task.body.wants_answer:
+        lookup.refuse_text(selected, "nothing was checked")
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:

@@ -101,7 +101,7 @@ def build_ranking_model(
         queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
         answers=answers,
         texts={} if answers else read_texts(context.space, ranked[: len(places)]),
-        untrusted=list_untrusted_devices(ranked),
+        untrusted=list(list_untrusted_devices(ranked)),
     )
 
 

@@ -188,7 +188,7 @@ class Choice(Model, frozen=True, kw_only=True):
     """The texts and the votes on them, if the task asks for an answer."""
     texts: dict[str, str] = msgspec.field(default_factory=dict)
     """For any other task, the text of each candidate that is one."""
-    untrusted: tuple[str, ...] = ()
+    untrusted: list[str] = msgspec.field(default_factory=list)
     """The devices that have candidates but are not trusted."""
 
 
