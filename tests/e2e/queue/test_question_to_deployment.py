@@ -118,7 +118,9 @@ def test_devices_agree_lose_no_answer_and_deploy_the_landed_change_once(
     chain = Chain(team, f"{engine} {seed}", ledger)
     if seed % 2:  # the first import arrives only after its duplicate was deployed
         for device in chain.devices[1:]:
-            chain.follow_worker(chain.start_worker(device, lands=True))
+            chain.follow_worker(chain.start_worker(device, lands=False))
+        assert chain.check_deployments() == 0
+        chain.follow_worker(chain.start_worker(chain.devices[1], lands=True))
         assert chain.check_deployments() == 1
     for step in range(STEPS):
         chain.take_step(chain.devices[step % 3])
