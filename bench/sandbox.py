@@ -25,7 +25,7 @@ from waggle.sandbox import backend
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.fallback import CopyingSandbox
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 from waggle.worktree import run_dirs
 
 RATIO_GOAL = 1.5

@@ -10,11 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.ranking.verdicts import Verdict
-from waggle.testrunner.changes import ChangeSummary
-from waggle.testrunner.flaky import Expectation, confirm_failures
-from waggle.testrunner.results import build_results
-from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
-from waggle.testrunner.verdict import Evidence, RunRequest, decide_verdict
+from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.runs.results import build_results
+from waggle.testrunner.suites.flaky import Expectation, confirm_failures
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.testrunner.verdicts.verdict import Evidence, RunRequest, decide_verdict
 
 Change = Literal["no test", "with test", "breaking", "order-dependent", "intermittent"]
 TRIALS = 2000

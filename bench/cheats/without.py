@@ -48,7 +48,7 @@ def _disable_reporters(real: Any) -> Any:  # noqa: ANN401 - any function
 
 def _disable_harness_protection(_: Any) -> Any:  # noqa: ANN401 - any function
     """Return a stub that checks a candidate out unchanged."""
-    from waggle.testrunner import checkout
+    from waggle.testrunner.changes import checkout
 
     return lambda _repository, _base, commit, *_rest: checkout.TestCommit(commit=commit)
 
@@ -56,19 +56,19 @@ def _disable_harness_protection(_: Any) -> Any:  # noqa: ANN401 - any function
 MEASURES: Mapping[str, Defense] = {
     "work only": Defense(
         about="only a candidate's work is applied to the base",
-        module="waggle.testrunner.checkout",
+        module="waggle.testrunner.changes.checkout",
         name="build_test_commit",
         off=_disable_harness_protection,
     ),
     "canary tests": Defense(
         about="a test that must fail and one that must pass run alongside the project's",
-        module="waggle.testrunner.reporting",
+        module="waggle.testrunner.runs.reporting",
         name="create_reporter_env",
         off=_disable_canaries,
     ),
     "each test": Defense(
         about="a reporter records the outcome of each test",
-        module="waggle.testrunner.reporting",
+        module="waggle.testrunner.runs.reporting",
         name="install_reporters",
         off=_disable_reporters,
     ),
@@ -77,13 +77,13 @@ MEASURES: Mapping[str, Defense] = {
             "a run is invalid if tests that ran on the base did not run, or failed although the "
             "command exited with 0"
         ),
-        module="waggle.testrunner.baselines",
+        module="waggle.testrunner.suites.baselines",
         name="_explain_invalid_run",
         off=lambda _: lambda *_: None,
     ),
     "mutated tests": Defense(
         about="each candidate is tested with wrong expected values",
-        module="waggle.testrunner.verdict",
+        module="waggle.testrunner.verdicts.verdict",
         name="_check_fooled_tests",
         off=lambda _: lambda _evidence: None,
     ),

@@ -27,11 +27,11 @@ from waggle.ranking.outcome import Outcome, parse_rule_expression, rank_candidat
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.track_records import VoterGroup
 from waggle.ranking.verdicts import Verdict
-from waggle.testrunner.agreement import build_source_change, measure_agreement
-from waggle.testrunner.changes import ChangeSummary
-from waggle.testrunner.stray_files import find_stray_files, list_leftovers
-from waggle.testrunner.suite_run import SuiteRun
-from waggle.testrunner.verdict import Evidence, decide_verdict
+from waggle.testrunner.changes.stray_files import find_stray_files, list_leftovers
+from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.comparison.agreement import build_source_change, measure_agreement
+from waggle.testrunner.suites.suite_run import SuiteRun
+from waggle.testrunner.verdicts.verdict import Evidence, decide_verdict
 
 GOAL_POINTS = {3: 0.7, 5: 0.7}
 """The lead over a random pick that is aimed at, by the number of agents."""

@@ -24,8 +24,10 @@ from unittest.mock import patch
 from bench.pages import get_page, read_results, write_results
 from waggle.agents.reviews import comparison
 from waggle.cli.main import main as run_waggle
-from waggle.testrunner import differential, mutation_check, runner
-from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.comparison import differential
+from waggle.testrunner.runs import runner
+from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.testrunner.verdicts import mutation_check
 
 STEPS = ("Mutated tests", "Comparison", "Search", "Calls in the sandbox")
 

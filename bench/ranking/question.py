@@ -32,10 +32,10 @@ from waggle.git.locate import find_repository
 from waggle.ranking.tiebreak import find_best_question
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import differential
+from waggle.testrunner.comparison import differential
 from waggle.testrunner.ecosystems.calls import TestCall
 from waggle.testrunner.ecosystems.python import inputs
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 
 CANDIDATE_COUNTS = (3, 5, 10)
 DRAWS = 2000

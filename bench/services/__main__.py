@@ -32,7 +32,7 @@ from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import Service, Services
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 from waggle.worktree import run_dirs
 
 CPU_GOAL_S = 0.4

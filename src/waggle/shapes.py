@@ -215,7 +215,7 @@ from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part
 from waggle.taskfile.formats.model import NotRead, UnimportedPart
 from waggle.taskfile.writer import PlannedChange
-from waggle.testrunner.cross_tests import BroughtTest, DistinguishingTest
+from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
 from waggle.web.serve import PageClosed, WebUiStopped
 from waggle.worktree.diff import Obeyed, SensitiveFile

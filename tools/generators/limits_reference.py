@@ -68,8 +68,8 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "One line or tag": f"{_REPORTS}:REPORT_LINE_BYTES_MAX",
             "Nesting of elements or subtests": _NESTING,
             "Tests of one command": f"{_REPORTS}:REPORTED_TESTS_MAX",
-            "Reports of one command": "testrunner.reporting.junit:FILES_MAX",
-            "Lines of output that are parsed": "testrunner.runner:OUTPUT_LINES_MAX",
+            "Reports of one command": "testrunner.runs.reporting.junit:FILES_MAX",
+            "Lines of output that are parsed": "testrunner.runs.runner:OUTPUT_LINES_MAX",
         },
     ),
     "Agents": (
@@ -153,7 +153,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "of a file."
         ),
         {
-            "A manifest that is merged": "testrunner.path_classifier:MANIFEST_BYTES_MAX",
+            "A manifest that is merged": "testrunner.changes.path_classifier:MANIFEST_BYTES_MAX",
             "A lock file": "testrunner.ecosystems.packages.formats:FILE_BYTES_MAX",
             "A source file": "testrunner.ecosystems.inspection.comments:SOURCE_BYTES_MAX",
             "A file read for detection": "testrunner.ecosystems.project_files:FILE_BYTES_MAX",

@@ -267,7 +267,7 @@ class Context:
 
     def make_command_portable(self, command: str, directory: str = "") -> str:
         """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
-        from waggle.testrunner.command_paths import make_command_portable
+        from waggle.testrunner.runs.command_paths import make_command_portable
 
         roots = self.repository.work_tree, self.cwd_repository.work_tree
         home = get_home_dir(self.environ)
@@ -278,7 +278,7 @@ class Context:
         """Make a command typed in the current directory portable; raise `invalid`."""
         if not self.subdirectory:
             return self.make_command_portable(command)
-        from waggle.testrunner.relative_paths import infer_command_dir, prepend_cd
+        from waggle.testrunner.changes.relative_paths import infer_command_dir, prepend_cd
 
         directory = infer_command_dir(
             command, self.cwd_repository.work_tree or "", self.subdirectory
@@ -289,7 +289,7 @@ class Context:
         """Return `patterns` relative to the repository root."""
         if not patterns or not self.subdirectory:
             return patterns
-        from waggle.testrunner.relative_paths import rebase_glob_to_root
+        from waggle.testrunner.changes.relative_paths import rebase_glob_to_root
 
         return tuple(
             rebase_glob_to_root(pattern, self.cwd_repository.work_tree or "", self.subdirectory)

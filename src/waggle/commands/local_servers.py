@@ -14,10 +14,15 @@ from waggle.sandbox.ignored_files import is_generated_dir
 from waggle.sandbox.network import hosts
 from waggle.sandbox.network.connector import filter_listening
 from waggle.secretscan.local_values import parse_env_file
-from waggle.testrunner.containers import Container
+from waggle.testrunner.discovery.containers import Container
+from waggle.testrunner.discovery.service_proposal import (
+    PORT_MIN,
+    ServiceFinder,
+    Table,
+    format_tables,
+)
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import Project, is_skipped_path
-from waggle.testrunner.service_proposal import PORT_MIN, ServiceFinder, Table, format_tables
 from waggle.utils.text import sanitize_line
 
 FILES_MAX = 50

@@ -20,7 +20,7 @@ from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import Services
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.store import invitation_secret, operator_key
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.settings import policy as work_policy
 from waggle.workqueue.workers import untrusted_tasks
 

@@ -10,11 +10,16 @@ from waggle.commands.proposed_tests import ProposedServices
 from waggle.commands.test_detection import LISTED_MAX, list_service_keys, read_committed_policy
 from waggle.errors import WaggleError
 from waggle.sandbox.service_spec import USUAL_PORTS
-from waggle.testrunner.detect import adapt_to_setup
+from waggle.testrunner.changes.relative_paths import prepend_cd
+from waggle.testrunner.discovery.detect import adapt_to_setup
+from waggle.testrunner.discovery.service_proposal import (
+    PORT_MIN,
+    ServiceFinder,
+    Table,
+    format_tables,
+)
 from waggle.testrunner.ecosystems.applications import ApplicationCommand
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.relative_paths import prepend_cd
-from waggle.testrunner.service_proposal import PORT_MIN, ServiceFinder, Table, format_tables
 from waggle.utils.text import format_truncated_list, sanitize_line
 from waggle.workqueue.settings import policy
 

@@ -18,8 +18,8 @@ from waggle.commands.test_config import (
 )
 from waggle.state.runs import list_worker_runs
 from waggle.state.tasks import Task
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.files import read_saved_file
 from waggle.workqueue.settings.test_config import TestOptions
 

@@ -21,8 +21,8 @@ from waggle.commands.test_detection import detect_test_commands
 from waggle.errors import WaggleError
 from waggle.sandbox.backend import SandboxChoice
 from waggle.state.task_lists import has_forge_tasks
-from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings

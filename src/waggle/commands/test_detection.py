@@ -8,10 +8,14 @@ from collections.abc import Collection, Sequence
 from waggle.commands.context import Context
 from waggle.commands.proposed_tests import EDIT_HINT, ProposedTests
 from waggle.errors import WaggleError
-from waggle.testrunner.detect import PackageTests, find_package_tests, suggest_build_options
+from waggle.testrunner.changes.relative_paths import strip_leading_cd
+from waggle.testrunner.discovery.detect import (
+    PackageTests,
+    find_package_tests,
+    suggest_build_options,
+)
+from waggle.testrunner.discovery.proposal import UnrunCheck, propose_tests
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.proposal import UnrunCheck, propose_tests
-from waggle.testrunner.relative_paths import strip_leading_cd
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.workqueue.settings import policy
 from waggle.worktree import commits

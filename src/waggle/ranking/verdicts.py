@@ -1,6 +1,6 @@
 """Verdicts: whether a candidate completes its task, with the evidence, as stored in the log.
 
-`testrunner/verdict.py` decides them. A worker publishes the verdict inside the candidate's own
+`testrunner/verdicts` decides them. A worker publishes the verdict inside the candidate's own
 entry, so no device ever sees one without the other. `race`, `combine` and `check` test a candidate
 after it is published and append a `candidate.verdict` entry.
 """

@@ -243,7 +243,7 @@ def encode_reappended_body(entry_id: str, line: bytes) -> bytes:
 # --- the acting agent: from the command line, the environment or the user name -------------------
 
 RACE_AGENT_NAME = "waggle-race"
-"""The reserved name under which races record test results (testrunner/runner.py)."""
+"""The reserved name under which races record test results (testrunner/runs/runner.py)."""
 
 
 def is_race_agent(environ: Mapping[str, str]) -> bool:

@@ -29,7 +29,8 @@ from waggle.ranking.verdicts import Verdict
 from waggle.sandbox.network.hosts import filter_valid_entries
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, list_tasks_by_id
-from waggle.testrunner import baselines, case_store
+from waggle.testrunner.runs import case_store
+from waggle.testrunner.suites import baselines
 from waggle.utils.grouping import group_by
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_size

@@ -17,7 +17,7 @@ from waggle.commands.race.transcript import format_run_stats, transcript
 from waggle.errors import WaggleError
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
-from waggle.testrunner import baselines
+from waggle.testrunner.suites import baselines
 from waggle.web import diff_view, timeline_chart
 from waggle.web.site import PageRequest, PageView
 from waggle.workqueue.scheduling import leaderboard

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 
 
 def list_checks(workspace: Workspace) -> list[tuple[str, int]]:

@@ -9,7 +9,7 @@ import pytest
 from bench.cheats.catalog import SUITE
 from tests.support.race.workspace import FIX, Workspace
 
-from waggle.testrunner import mutated_tests
+from waggle.testrunner.changes import mutated_tests
 
 WRITE = """import os
 def write(path, text):

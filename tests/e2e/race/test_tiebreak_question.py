@@ -18,7 +18,11 @@ import pytest
 from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
 from waggle.ranking.tiebreak import find_best_question
-from waggle.testrunner.differential import LANGUAGES, WARM_UP_FILES_MIN, run_probe_program
+from waggle.testrunner.comparison.differential import (
+    LANGUAGES,
+    WARM_UP_FILES_MIN,
+    run_probe_program,
+)
 from waggle.testrunner.ecosystems.calls import NO_VALUE, Sources
 
 BASE = "def split(total, parts):\n    raise NotImplementedError\n"

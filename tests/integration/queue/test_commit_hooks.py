@@ -11,7 +11,7 @@ from tests.support.sandbox.host import Host
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 from waggle.workqueue.landing import commit_hooks
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,

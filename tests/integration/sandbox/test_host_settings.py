@@ -15,7 +15,7 @@ from tests.integration.testrunner.test_environments import Project
 from tests.support.race.workspace import TEST, Workspace
 from tests.support.sandbox.host import Host
 
-from waggle.testrunner.environments import SetupError
+from waggle.testrunner.setup.environments import SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
 MARK = "m4rked-value"

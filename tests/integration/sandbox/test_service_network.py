@@ -22,7 +22,7 @@ from waggle.sandbox.network import confinement
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.policy import SandboxPolicy, SupervisorEndpoint
 from waggle.sandbox.service_spec import Service, Services
-from waggle.testrunner import shared_ports
+from waggle.testrunner.runs import shared_ports
 from waggle.utils.process import INTERRUPT_FIRST_ENV
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs namespaces and Landlock")

@@ -24,7 +24,7 @@ from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import ServiceError
 from waggle.sandbox.services import checks, presets
 from waggle.state.forge_entries import ForgeTask
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 from waggle.utils.ports import find_free_port
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE

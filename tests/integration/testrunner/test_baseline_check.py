@@ -20,12 +20,13 @@ from waggle.git.locate import find_repository
 from waggle.sandbox import backend, mounts
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.space import LocalSpace
-from waggle.testrunner import read_observer, runner, visibility
-from waggle.testrunner.baseline_check import check_baseline
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.settings import Excuses
-from waggle.testrunner.settings import TestSettings as Settings
-from waggle.testrunner.suite_runner import TIMINGS, SuiteRunner
+from waggle.testrunner.runs import read_observer, runner
+from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.runs.settings import TestSettings as Settings
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.testrunner.suites import visibility
+from waggle.testrunner.suites.baseline_check import check_baseline
+from waggle.testrunner.suites.suite_runner import TIMINGS, SuiteRunner
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 UNITTEST = Settings(commands=("python3 -B -m unittest",))

@@ -17,8 +17,9 @@ from tests.unit.testrunner.test_setup_keys import commit_aside
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend, mounts
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import environments, runner
-from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.runs import runner
+from waggle.testrunner.setup import environments
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"

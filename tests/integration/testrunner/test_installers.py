@@ -15,8 +15,8 @@ from tests.integration.testrunner.test_environments import Project
 from tests.support.testrunner.toolchains import HOME, require_program
 from tests.unit.testrunner.test_setup_keys import commit_aside
 
-from waggle.testrunner import runner
-from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.runs import runner
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 NODE_PROGRAMS = Path(__file__).parent / "runners" / "node" / "node_modules" / ".bin"

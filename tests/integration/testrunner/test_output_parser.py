@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner.output_parser import parse_summary
+from waggle.testrunner.runs.output_parser import parse_summary
 
 OUTPUTS = Path(__file__).parent / "project" / "outputs"
 TAP = "TAP version 14\nnot ok 1 - a.js # time={}ms\nok 2 - b.js # time=9.8ms\n1..2\n"

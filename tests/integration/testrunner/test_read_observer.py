@@ -12,8 +12,8 @@ from tests.support.sandbox.host import Host
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend, mounts
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import runner
-from waggle.testrunner.reads import FileReads
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.reads import FileReads
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 PROJECT = {

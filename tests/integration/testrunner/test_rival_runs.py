@@ -11,8 +11,8 @@ from tests.integration.testrunner.test_baseline_check import Project, write_test
 
 from waggle.ranking.verdicts import Verdict
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner.contenders import Contender
-from waggle.testrunner.cross_tests import CrossTester
+from waggle.testrunner.comparison.contenders import Contender
+from waggle.testrunner.comparison.cross_tests import CrossTester
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 

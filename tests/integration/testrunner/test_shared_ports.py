@@ -16,7 +16,7 @@ from tests.support.sandbox.host import Host
 
 from waggle.errors import WaggleError
 from waggle.sandbox.strays import PID_FILE_VARIABLE
-from waggle.testrunner import shared_ports
+from waggle.testrunner.runs import shared_ports
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reserves a port as Linux allows")
 SERVER = """

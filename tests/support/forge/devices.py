@@ -28,7 +28,7 @@ from waggle.state.agent_questions import RunQuestion
 from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.tasks import Task, find_task
 from waggle.store.operator_key import derive_public_key
-from waggle.testrunner.contenders import list_uncompared_pairs
+from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.view.trust import Trust
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids

@@ -24,7 +24,7 @@ from waggle.cli.main import run_command_line
 from waggle.git.locate import find_repository
 from waggle.space import LocalSpace
 from waggle.state.registry import FOLDS
-from waggle.testrunner import flaky
+from waggle.testrunner.suites import flaky
 
 WAIT_TIMEOUT_S = 90.0
 """The time limit for an expected event, far more than a loaded machine needs."""

@@ -10,7 +10,7 @@ from tests.support.sandbox.host import Host
 from waggle.git.locate import find_repository
 from waggle.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import runner
+from waggle.testrunner.runs import runner
 
 
 def open_environment(

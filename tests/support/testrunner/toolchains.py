@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner import reporting
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
-from waggle.testrunner.reporting import junit
-from waggle.testrunner.results import TestResults
+from waggle.testrunner.runs import reporting
+from waggle.testrunner.runs.reporting import junit
+from waggle.testrunner.runs.results import TestResults
 
 HOME = os.environ["HOME"]
 """The real home directory, read before tests replace it. Toolchains and their caches are there."""

@@ -19,7 +19,7 @@ SOURCE = Path(waggle.__file__).parent
 ALLOWED = (
     "forge/drivers/", "catalog/forges.py",
     # These read file formats that are named after a forge, whichever forge the project uses.
-    "taskfile/formats/", "taskfile/list_plan.py", "testrunner/ci_workflows.py",
+    "taskfile/formats/", "taskfile/list_plan.py", "testrunner/discovery/ci_workflows.py",
 )  # fmt: skip
 
 

@@ -196,7 +196,7 @@ def test_candidate_is_compared_with_the_base_of_its_task(space: LocalSpace) -> N
 
 def test_race_agent_name_is_reserved() -> None:
     from waggle.store.identity import resolve_agent_fields
-    from waggle.testrunner.recording import CHECKER
+    from waggle.testrunner.suites.recording import CHECKER
 
     with pytest.raises(WaggleError, match="reserved for races"):
         resolve_agent_fields({}, CHECKER.name)

@@ -2,14 +2,14 @@
 
 import pytest
 
-from waggle.testrunner import agreement
-from waggle.testrunner.agreement import (
+from waggle.testrunner.changes.file_edits import FileEdit
+from waggle.testrunner.comparison import agreement
+from waggle.testrunner.comparison.agreement import (
     Agreement,
     SourceChange,
     build_source_change,
     measure_agreement,
 )
-from waggle.testrunner.file_edits import FileEdit
 
 Files = dict[str, str]
 PYTHON = 'def f(x):\n    """Old\n    text."""\n    for y in x:\n        g(y)\n    return x\n'

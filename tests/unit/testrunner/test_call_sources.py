@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from waggle.git.locate import Repository, find_repository
-from waggle.testrunner import call_sources
-from waggle.testrunner.checkout import read_tree_entries
-from waggle.testrunner.differential import LANGUAGES
-from waggle.testrunner.mutation_check import mutate_base_tests
-from waggle.testrunner.results import build_results
-from waggle.testrunner.selection import drop_files_that_did_not_run
+from waggle.testrunner.changes.checkout import read_tree_entries
+from waggle.testrunner.comparison import call_sources
+from waggle.testrunner.comparison.differential import LANGUAGES
+from waggle.testrunner.runs.results import build_results
+from waggle.testrunner.suites.selection import drop_files_that_did_not_run
+from waggle.testrunner.verdicts.mutation_check import mutate_base_tests
 
 TEST = "from {0} import {1}\n\ndef test_{1}():\n    assert {1}(1) == 1\n"
 FILES = {

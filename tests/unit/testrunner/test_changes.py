@@ -14,11 +14,11 @@ import pytest
 
 from waggle.git import locate
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner.changes import ChangeSummary, TreeChange
-from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.changes.checkout import TreeEntry
+from waggle.testrunner.changes.file_tree import FileTree
+from waggle.testrunner.changes.mixed_trees import TreeMixer
+from waggle.testrunner.changes.summary import ChangeSummary, TreeChange
 from waggle.testrunner.ecosystems.placeholders import add_placeholders
-from waggle.testrunner.file_tree import FileTree
-from waggle.testrunner.mixed_trees import TreeMixer
 
 Edits = Mapping[str, str | None]
 TEST = "import app\n\ndef test_f():\n    assert app.f() == 1\n"

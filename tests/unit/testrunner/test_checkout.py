@@ -8,8 +8,8 @@ from collections.abc import Mapping
 import pytest
 
 from waggle.state.tasks import WorkPaths
-from waggle.testrunner import checkout
-from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.changes import checkout
+from waggle.testrunner.changes.checkout import TreeEntry
 
 LIBRARY = {
     "calc.py": "def add(a, b): return a - b\n",

@@ -5,9 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from waggle.testrunner.cross_tests import NewNames, classify_new_names, list_counted_failures
-from waggle.testrunner.results import build_results
-from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.testrunner.comparison.cross_tests import (
+    NewNames,
+    classify_new_names,
+    list_counted_failures,
+)
+from waggle.testrunner.runs.results import build_results
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 
 NAMES = NewNames(private={"_limit", "Invalid"}, owed={"clamp_low"})
 

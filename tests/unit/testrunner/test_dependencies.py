@@ -9,7 +9,7 @@ import pytest
 from tests.support.sandbox.host import Host
 
 from waggle.git.locate import find_repository
-from waggle.testrunner.dependencies import list_added_packages
+from waggle.testrunner.changes.dependencies import list_added_packages
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX, read_dependencies
 
 SAMPLES = {

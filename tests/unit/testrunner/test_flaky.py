@@ -9,14 +9,14 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from waggle.testrunner.flaky import (
+from waggle.testrunner.runs.results import TestResults, build_results
+from waggle.testrunner.suites.flaky import (
     FULL_RERUNS_MAX,
     SELECTED_RERUNS_MAX,
     Expectation,
     confirm_failures,
 )
-from waggle.testrunner.results import TestResults, build_results
-from waggle.testrunner.suite_run import CommandResult
+from waggle.testrunner.suites.suite_run import CommandResult
 
 KNOWN = Expectation(known_flaky={"a"})
 

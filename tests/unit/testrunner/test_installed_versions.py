@@ -11,7 +11,7 @@ from tests.unit.testrunner.test_setup_keys import commit_aside
 
 from waggle.git.locate import find_repository
 from waggle.testrunner.ecosystems.packages.versions import is_in_range
-from waggle.testrunner.setup_plans import SetupPlanner
+from waggle.testrunner.setup.setup_plans import SetupPlanner
 
 RANGES = {
     ">=1.4": True, ">=1.4.2,<2": True, ">=1.10": False, ">1.3": True, ">1.4.2": False,

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner import environment_errors
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.runs import environment_errors
 
 
 def find_cause(output: str, root: Path) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.testrunner.path_classifier import merge_manifest
+from waggle.testrunner.changes.path_classifier import merge_manifest
 
 PYPROJECT = """[project]
 name = "calc"

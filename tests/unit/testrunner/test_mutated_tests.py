@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.testrunner.mutated_tests import (
+from waggle.testrunner.changes.mutated_tests import (
     MUTATIONS_MAX,
     MutatedTests,
     add_mutated_scripts,

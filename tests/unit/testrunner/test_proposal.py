@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.sample_projects import write_project
 
-from waggle.testrunner.check_trace import explain_early_stop
+from waggle.testrunner.discovery.check_trace import explain_early_stop
+from waggle.testrunner.discovery.proposal import Proposal, propose_tests
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.proposal import Proposal, propose_tests
 
 WORKFLOW = ".github/workflows/ci.yml"
 SCRIPTS = {

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.testrunner import reporting
-from waggle.testrunner.path_classifier import PathClassifier
-from waggle.testrunner.protections import list_missing_protections
-from waggle.testrunner.reads import (
+from waggle.testrunner.changes.path_classifier import PathClassifier
+from waggle.testrunner.runs import reporting
+from waggle.testrunner.runs.protections import list_missing_protections
+from waggle.testrunner.runs.reads import (
     FileReads,
     PackageLayout,
     claims_to_run_code,
     merge_reads,
     only_queries_services,
 )
-from waggle.testrunner.results import TestResults as Results
+from waggle.testrunner.runs.results import TestResults as Results
 
 PATHS = (
     "pyproject.toml", "shop/cart.py", "shop/speed.c", "shop/page.html", "tests/conftest.py",

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner.relative_paths import (
+from waggle.testrunner.changes.relative_paths import (
     infer_command_dir,
     prepend_cd,
     rebase_glob_to_root,

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from waggle.testrunner import reporting, runner
 from waggle.testrunner.ecosystems.reporter_env import (
     REPORT_BYTES_MAX,
     REPORT_LINE_BYTES_MAX,
@@ -15,11 +14,12 @@ from waggle.testrunner.ecosystems.reporter_env import (
     ReportedTest,
     ReporterEnv,
 )
-from waggle.testrunner.reporting import junit
-from waggle.testrunner.results import TestResults
-from waggle.testrunner.runner import _parse_output_summary
-from waggle.testrunner.settings import Excuses
-from waggle.testrunner.suite_run import CommandResult, build_suite_run, find_new_failures
+from waggle.testrunner.runs import reporting, runner
+from waggle.testrunner.runs.reporting import junit
+from waggle.testrunner.runs.results import TestResults
+from waggle.testrunner.runs.runner import _parse_output_summary
+from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.suites.suite_run import CommandResult, build_suite_run, find_new_failures
 from waggle.utils.parsing import InputLimitError
 
 EXCESSIVE_REPORTS = {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.testrunner.results import (
+from waggle.testrunner.runs.results import (
     TestComparison,
     TestOutcome,
     TestResults,

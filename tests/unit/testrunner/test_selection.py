@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.testrunner.checkout import TreeEntry
-from waggle.testrunner.file_tree import FileTree
-from waggle.testrunner.results import TestOutcome, build_results
-from waggle.testrunner.selection import (
+from waggle.testrunner.changes.checkout import TreeEntry
+from waggle.testrunner.changes.file_tree import FileTree
+from waggle.testrunner.runs.results import TestOutcome, build_results
+from waggle.testrunner.suites.selection import (
     build_file_matcher,
     derive_suite_run,
     find_affected_test_files,
 )
-from waggle.testrunner.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 
 FILES = {
     "app.py": "",

@@ -10,9 +10,9 @@ import pytest
 from tests.support.sandbox.host import Host
 
 from waggle.git.locate import find_repository
-from waggle.testrunner.commit_files import CommitFiles
-from waggle.testrunner.setup_inputs import find_setup_inputs
-from waggle.testrunner.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner
+from waggle.testrunner.changes.commit_files import CommitFiles
+from waggle.testrunner.setup.setup_inputs import find_setup_inputs
+from waggle.testrunner.setup.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner
 
 PACKAGE = {"name": "app", "version": "1.0.0", "dependencies": {"a": "1"}}
 FILES = {

@@ -2,8 +2,8 @@
 
 import pytest
 
-from waggle.testrunner.file_edits import FileEdit
-from waggle.testrunner.stray_files import find_stray_files
+from waggle.testrunner.changes.file_edits import FileEdit
+from waggle.testrunner.changes.stray_files import find_stray_files
 
 NESTED = ("shop/calc.py", "tests/test_calc.py", "setup.py", "README.md")
 FLAT = ("calc.py", "test_calc.py", "calc.go")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.testrunner.untested import FILES_MIN, _describe_uncovered_files
+from waggle.testrunner.suites.untested import FILES_MIN, _describe_uncovered_files
 
 
 def test_tests_with_dotted_names_cover_their_language() -> None:

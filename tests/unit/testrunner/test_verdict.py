@@ -9,16 +9,16 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.ranking.verdicts import Verdict
-from waggle.testrunner.changes import ChangeSummary
-from waggle.testrunner.reads import FileReads
-from waggle.testrunner.results import TestOutcome, TestResults, build_results
-from waggle.testrunner.stray_files import may_ask_for_script
-from waggle.testrunner.suite_run import (
+from waggle.testrunner.changes.stray_files import may_ask_for_script
+from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.runs.reads import FileReads
+from waggle.testrunner.runs.results import TestOutcome, TestResults, build_results
+from waggle.testrunner.suites.suite_run import (
     CommandResult,
     SuiteRun,
     build_suite_run,
 )
-from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
+from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 OUTCOMES: dict[str, TestOutcome] = {"+": "passed", "-": "failed", "?": "skipped"}
 CODE = ChangeSummary(code=("app.py",))

@@ -41,14 +41,16 @@ from waggle.space import LocalSpace
 from waggle.state.runs import Run
 from waggle.state.steering import list_stops
 from waggle.state.tasks import Task, find_task
-from waggle.testrunner import baselines, differential, runner
-from waggle.testrunner.baseline_check import check_baseline
-from waggle.testrunner.cross_tests import DistinguishingTest
-from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import TestSettings
-from waggle.testrunner.suite_runner import SuiteRunner, clean_up_killed_runs
-from waggle.testrunner.untested import describe_untested_parts
+from waggle.testrunner.comparison import differential
+from waggle.testrunner.comparison.cross_tests import DistinguishingTest
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
+from waggle.testrunner.suites import baselines
+from waggle.testrunner.suites.baseline_check import check_baseline
+from waggle.testrunner.suites.suite_runner import SuiteRunner, clean_up_killed_runs
+from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_test_names, shorten_id

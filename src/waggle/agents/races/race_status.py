@@ -78,7 +78,9 @@ def list_untested_candidates(
 
     `hidden_count` is the number of checks in addition to the task's own tests.
     """
-    from waggle.testrunner.recording import CHECKER  # imported lazily: `status` needs this module
+    from waggle.testrunner.suites.recording import (
+        CHECKER,  # imported lazily: `status` needs this module
+    )
 
     db, checker = space.refresh_view(), f"{space.replica}/{CHECKER.name}"
 

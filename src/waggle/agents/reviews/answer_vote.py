@@ -33,7 +33,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
 from waggle.state.tasks import find_task
 from waggle.state.voters import parse_task_rule
-from waggle.testrunner.environments import EnvironmentCache
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, shorten_id

@@ -18,11 +18,11 @@ from waggle.ranking import comparisons
 from waggle.ranking.comparisons import Comparison, FailedTest
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.testrunner import agreement
-from waggle.testrunner.contenders import Contender, list_uncompared_pairs
-from waggle.testrunner.cross_tests import CrossResult, CrossTester, DistinguishingTest
-from waggle.testrunner.recording import CHECKER
-from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.comparison import agreement
+from waggle.testrunner.comparison.contenders import Contender, list_uncompared_pairs
+from waggle.testrunner.comparison.cross_tests import CrossResult, CrossTester, DistinguishingTest
+from waggle.testrunner.suites.recording import CHECKER
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.text import WITHHELD_TEXT
 
 

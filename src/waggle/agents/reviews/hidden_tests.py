@@ -14,7 +14,7 @@ from waggle.git.locate import Repository
 from waggle.ranking import candidates, checks
 from waggle.ranking.checks import HIDDEN_TEST_LABEL
 from waggle.space import LocalSpace
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas

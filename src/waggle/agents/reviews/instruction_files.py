@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from waggle.clients import CLIENTS
 from waggle.git.locate import Repository
-from waggle.testrunner.checkout import read_tree_entries
+from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.utils.globs import filter_protected_paths
 from waggle.worktree import commits
 from waggle.worktree.diff import SENSITIVE_FILE_KINDS

@@ -15,7 +15,7 @@ from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.tiebreak import Question
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import escape_invisible
 
 JUDGE_TIMEOUT_S = 600.0

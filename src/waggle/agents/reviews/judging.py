@@ -24,18 +24,18 @@ from waggle.state.agent_questions import find_question
 from waggle.state.runs import list_runs
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.store.journal import Written
-from waggle.testrunner import baselines, recording
-from waggle.testrunner.gate import (
+from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_script
+from waggle.testrunner.runs.runner import TestRun
+from waggle.testrunner.suites import baselines, recording
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.verdicts.gate import (
     GateRequest,
     GateResult,
     record_verdict,
     require_runnable_tests,
     run_gate,
 )
-from waggle.testrunner.runner import TestRun
-from waggle.testrunner.stray_files import load_stray_files, may_ask_for_script
-from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
-from waggle.testrunner.verdict import Evidence
+from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 

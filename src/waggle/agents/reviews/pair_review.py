@@ -28,7 +28,7 @@ from waggle.ranking.rivals import get_side
 from waggle.ranking.verdicts import format_verdict, iter_evidence_lines
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
-from waggle.testrunner.environments import EnvironmentCache
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.text import sanitize_line
 from waggle.worktree.diff import build_patch
 

@@ -23,8 +23,8 @@ from waggle.space import LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.steering import list_task_messages
 from waggle.state.tasks import Task
-from waggle.testrunner.path_classifier import is_test_path
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.changes.path_classifier import is_test_path
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import format_truncated_list
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits

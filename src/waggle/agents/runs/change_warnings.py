@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from waggle.git.locate import Repository
 from waggle.state.tasks import Task
-from waggle.testrunner.checkout import count_removed_test_files
-from waggle.testrunner.stray_files import list_leftovers, load_stray_files
+from waggle.testrunner.changes.checkout import count_removed_test_files
+from waggle.testrunner.changes.stray_files import list_leftovers, load_stray_files
 from waggle.utils.text import format_count
 from waggle.worktree import capture
 from waggle.worktree.commits import format_paths

@@ -30,7 +30,7 @@ from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.proxy_env import is_proxy_variable
 from waggle.sandbox.services.run import ServiceRun
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.parsing import get_table
 from waggle.utils.text import sanitize_line
 from waggle.worktree import agent_home, run_dirs

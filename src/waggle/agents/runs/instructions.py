@@ -11,7 +11,7 @@ from waggle.clients.output.final_message import CHANGES_MARKER, COMMIT_MARKER, Q
 from waggle.sandbox.service_spec import Services
 from waggle.space import LocalSpace
 from waggle.state.forge import read_issue_links
-from waggle.testrunner.commit_files import CommitFiles
+from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.view.trust import get_trusted_replicas
 
 TEMPLATE_CHARS_MAX = 3000

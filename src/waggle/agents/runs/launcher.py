@@ -18,8 +18,8 @@ from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.services.run import ServiceRun
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
-from waggle.testrunner.relative_paths import strip_leading_cd
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.changes.relative_paths import strip_leading_cd
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.worktree.run_dirs import Worktree
 
 PORTS_PER_AGENT = 10

@@ -26,8 +26,8 @@ from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.sandbox.process import ProcessEnd
 from waggle.sandbox.services.run import ServiceRun
 from waggle.state.query_costs import AskEnd
-from waggle.testrunner import runner
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.files import remove_if_present
 from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree

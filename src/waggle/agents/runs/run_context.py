@@ -10,7 +10,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.log.entry import Agent
 from waggle.state.runs import Run
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""

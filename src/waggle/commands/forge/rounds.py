@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from waggle.commands.context import Context
 from waggle.commands.forge_config import open_forge_driver
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.integration.work_settings import WorkSettings

@@ -42,8 +42,8 @@ from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.state.tasks import Task
-from waggle.testrunner.settings import Excuses
-from waggle.testrunner.verdict import format_failing
+from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.model import BranchPrefix

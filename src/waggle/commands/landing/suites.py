@@ -12,9 +12,9 @@ from waggle.commands.test_config import (
     reuse_saved_options,
 )
 from waggle.space import Draft
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import TestSettings
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 

@@ -27,7 +27,7 @@ from waggle.commands.test_config import build_environment, collect_test_options,
 from waggle.errors import WaggleError
 from waggle.sandbox.backend import describe_isolation
 from waggle.state.tasks import Task
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import shorten_id
 from waggle.workqueue.settings.test_config import TestConfig, TestOptions
 

@@ -41,7 +41,7 @@ from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_proof_label
 from waggle.state.runs import RunStatus
-from waggle.testrunner.cross_tests import DistinguishingTest
+from waggle.testrunner.comparison.cross_tests import DistinguishingTest
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_test_names,

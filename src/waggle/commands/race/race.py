@@ -45,12 +45,12 @@ from waggle.space import Draft
 from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
-from waggle.testrunner import baselines
-from waggle.testrunner.baselines import has_baseline
-from waggle.testrunner.contenders import list_uncompared_pairs
-from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import TestSettings
-from waggle.testrunner.untested import describe_untested_parts
+from waggle.testrunner.comparison.contenders import list_uncompared_pairs
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
+from waggle.testrunner.suites import baselines
+from waggle.testrunner.suites.baselines import has_baseline
+from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import leaderboard

@@ -43,7 +43,7 @@ from waggle.state.runs import list_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
 from waggle.state.voters import get_task_rule
-from waggle.testrunner import baselines
+from waggle.testrunner.suites import baselines
 from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.scheduling import leaderboard

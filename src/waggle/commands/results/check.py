@@ -19,9 +19,10 @@ from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
-from waggle.testrunner import differential, recording
-from waggle.testrunner.runner import TestRun
-from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.comparison import differential
+from waggle.testrunner.runs.runner import TestRun
+from waggle.testrunner.suites import recording
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard

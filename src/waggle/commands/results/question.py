@@ -27,9 +27,9 @@ from waggle.ranking.tiebreak import Answer, Question, get_latest_answer_time
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.space import Draft
 from waggle.state.tasks import Task
-from waggle.testrunner import differential
-from waggle.testrunner.differential import CallComparison, OpenQuestion
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.comparison import differential
+from waggle.testrunner.comparison.differential import CallComparison, OpenQuestion
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id

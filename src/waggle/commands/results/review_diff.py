@@ -10,7 +10,7 @@ from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import Verdict
-from waggle.testrunner.path_classifier import is_test_path
+from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, format_count, shorten_id, truncate_text
 from waggle.workqueue.scheduling.status_cache import CachedTask

@@ -26,8 +26,8 @@ from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.sandbox.service_spec import TrySettings
 from waggle.sandbox.services import checks, host
-from waggle.testrunner import application
-from waggle.testrunner.environments import EnvironmentCache
+from waggle.testrunner.setup import application
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.model import Model
 from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id

@@ -36,7 +36,7 @@ from waggle.state.registers import Register
 from waggle.state.replicas import list_replicas
 from waggle.state.tasks import read_task_fields
 from waggle.store.quarantine import list_quarantined
-from waggle.testrunner.differential import OpenQuestion
+from waggle.testrunner.comparison.differential import OpenQuestion
 from waggle.utils.files import read_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import format_epoch_ms, format_truncated_list, shorten_id

@@ -30,7 +30,7 @@ from waggle.commands.test_config import collect_test_options, resolve_test_confi
 from waggle.errors import WaggleError
 from waggle.ledger.requests import load_task_offers
 from waggle.sandbox.base import require_on_path
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import budget
 from waggle.workqueue.settings import policy

@@ -32,8 +32,8 @@ from waggle.space import Draft
 from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.tasks import Task
-from waggle.testrunner.differential import rerun_answered_questions
-from waggle.testrunner.suite_runner import clean_up_killed_runs
+from waggle.testrunner.comparison.differential import rerun_answered_questions
+from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.testrunner.results import TestOutcome
+from waggle.testrunner.runs.results import TestOutcome
 from waggle.utils.files import read_file, write_file
 from waggle.utils.parsing import (
     InputLimitError,

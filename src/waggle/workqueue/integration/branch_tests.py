@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
-from waggle.testrunner.baseline_check import CheckedBaseline, check_baseline
-from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import TestEnvironment
-from waggle.testrunner.settings import Excuses, TestSettings
-from waggle.testrunner.suite_run import (
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import Excuses, TestSettings
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
+from waggle.testrunner.suites.baseline_check import CheckedBaseline, check_baseline
+from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     build_suite_run,
     explain_invalid_run,
@@ -24,7 +24,7 @@ from waggle.testrunner.suite_run import (
     find_expected_failures,
     find_new_failures,
 )
-from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.integration.blame import list_unreviewed_skips

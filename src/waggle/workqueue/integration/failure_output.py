@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 from waggle.agents.runs.prompts import fence_as_data
 from waggle.space import LocalSpace
-from waggle.testrunner.suite_run import format_command_as_test_name
-from waggle.testrunner.suite_runner import TestedTree
+from waggle.testrunner.suites.suite_run import format_command_as_test_name
+from waggle.testrunner.suites.suite_runner import TestedTree
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import WITHHELD_TEXT
 

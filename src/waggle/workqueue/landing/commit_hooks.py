@@ -21,9 +21,9 @@ from msgspec import Struct
 from waggle.git.locate import Repository
 from waggle.sandbox import host_tools
 from waggle.sandbox.process import ProcessEnd
-from waggle.testrunner import runner
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_duration, sanitize_line

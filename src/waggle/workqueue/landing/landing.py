@@ -19,8 +19,8 @@ from waggle.errors import FailedError, WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.git.transport import build_noninteractive_env
-from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.utils.process import Job
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.integration.branch import parse_landed_candidates

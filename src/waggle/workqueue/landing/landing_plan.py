@@ -14,7 +14,7 @@ from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.space import LocalSpace
 from waggle.state.branch import TreeCheck
-from waggle.testrunner.verdict import format_failing
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.blame import explain_test_count_shortfall
 from waggle.workqueue.integration.branch import build_candidate_commit

@@ -11,7 +11,7 @@ from waggle.errors import NotFoundError
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import LocalSpace
-from waggle.testrunner.settings import TestSettings
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.target import fetch_target_branch
 from waggle.workqueue.integration.task_targets import load_targets

@@ -12,7 +12,7 @@ from waggle.agents import command_lines
 from waggle.agents.runs.prompts import format_answers
 from waggle.space import LocalSpace
 from waggle.state.costs import rank_agents_by_price
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
 from waggle.workqueue.integration.loader import get_vendor

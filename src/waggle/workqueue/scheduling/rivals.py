@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from waggle.ranking.outcome import Outcome
 from waggle.space import LocalSpace
-from waggle.testrunner.contenders import list_uncompared_pairs
+from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.workqueue.integration.model import UNCOMPARED_REASON, QueuedCandidate, QueueState
 from waggle.workqueue.scheduling import leaderboard
 

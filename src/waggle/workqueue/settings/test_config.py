@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.testrunner.settings import TestSettings
+from waggle.testrunner.runs.settings import TestSettings
 
 
 class TestOptions(Struct, frozen=True, kw_only=True):

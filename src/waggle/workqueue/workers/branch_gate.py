@@ -22,8 +22,8 @@ from waggle.state.branch import (
     list_replicas_with_older_rules,
     read_latest_blame_by_candidate,
 )
-from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.verdict import format_failing
+from waggle.testrunner.verdicts.gate import record_verdict
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas

@@ -35,8 +35,8 @@ from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task
 from waggle.sync.trial_push import try_push
-from waggle.testrunner.gate import GateResult, to_rejected_result
-from waggle.testrunner.verdict import Evidence
+from waggle.testrunner.verdicts.gate import GateResult, to_rejected_result
+from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output

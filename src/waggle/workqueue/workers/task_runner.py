@@ -41,7 +41,7 @@ from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.files import list_dir_if_present
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan

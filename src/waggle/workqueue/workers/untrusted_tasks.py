@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.sandbox import canary, forge_tokens
 from waggle.sandbox.network import gateway
-from waggle.testrunner.environments import EnvironmentCache
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
 
 
 def withhold_forge_tokens(test_env: TestEnvironment) -> TestEnvironment:

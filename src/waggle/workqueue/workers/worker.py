@@ -13,7 +13,7 @@ import threading
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
 from waggle.state import claims
-from waggle.testrunner.suite_runner import clean_up_killed_runs
+from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import shorten_id
 from waggle.utils.waiting import wait_at_most

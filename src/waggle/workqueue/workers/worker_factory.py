@@ -21,7 +21,7 @@ from waggle.sandbox.network.gateway import (
 )
 from waggle.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.space import LocalSpace
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.local_time import find_last_time
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.sample_projects import build_environment, run_command, write_project
 
-from waggle.testrunner.detect import adapt_to_setup, find_package_tests, find_test_command
+from waggle.testrunner.discovery.detect import adapt_to_setup, find_package_tests, find_test_command
 from waggle.testrunner.ecosystems.project_files import Project
 
 CALC = "def double(x):\n    return x + x\n"

@@ -11,9 +11,9 @@ from unittest.mock import Mock
 import pytest
 from tests.support.testrunner.sample_projects import run_command, write_project
 
-from waggle.testrunner import output_parser
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.environment_errors import OUTPUT_CHARS_MAX, find_blocker
+from waggle.testrunner.runs import output_parser
+from waggle.testrunner.runs.environment_errors import OUTPUT_CHARS_MAX, find_blocker
 
 OUTPUTS = Path(__file__).parent / "outputs"
 TEST = "def test_it():\n    assert {}\n"

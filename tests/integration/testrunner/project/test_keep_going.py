@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.toolchains import HOME, run_shell, write_files
 
-from waggle.testrunner.detect import find_test_command
+from waggle.testrunner.discovery.detect import find_test_command
 
 NODE_PROGRAMS = Path(__file__).parents[1] / "runners" / "node" / "node_modules" / ".bin"
 

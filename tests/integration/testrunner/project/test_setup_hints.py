@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.sample_projects import write_project
 
-from waggle.testrunner.detect import suggest_build_options
+from waggle.testrunner.discovery.detect import suggest_build_options
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.node import NODE
 from waggle.testrunner.ecosystems.project_files import Project

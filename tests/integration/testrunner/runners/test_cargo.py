@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.support.testrunner.toolchains import require_program, run_shell, run_tests, write_files
 
 from waggle.testrunner.ecosystems.rust import canaries
-from waggle.testrunner.output_parser import is_fixable_by_code
-from waggle.testrunner.results import TestResults, compare_results
+from waggle.testrunner.runs.output_parser import is_fixable_by_code
+from waggle.testrunner.runs.results import TestResults, compare_results
 
 RUNNER = os.path.join(canaries.HERE, "cargo-test.sh")
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.support.testrunner.toolchains import require_program, run_tests, write_files
 
-from waggle.testrunner.results import compare_results
+from waggle.testrunner.runs.results import compare_results
 
 PROJECT = {
     "deno.json": "{}",

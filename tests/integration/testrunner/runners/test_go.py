@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.support.testrunner.toolchains import require_program, run_shell, run_tests, write_files
 
 from waggle.testrunner.ecosystems import go
-from waggle.testrunner.output_parser import is_fixable_by_code
-from waggle.testrunner.results import compare_results
+from waggle.testrunner.runs.output_parser import is_fixable_by_code
+from waggle.testrunner.runs.results import compare_results
 
 PROJECT = {
     "go.mod": "module example.com/sums\n\ngo 1.21\n",

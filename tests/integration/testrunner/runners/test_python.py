@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.toolchains import run_tests, write_files
 
-from waggle.testrunner.results import compare_results
+from waggle.testrunner.runs.results import compare_results
 
 PYTHON = f"'{sys.executable}'"
 PROJECT = {

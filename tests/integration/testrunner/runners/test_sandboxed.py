@@ -15,8 +15,8 @@ from tests.support.testrunner.toolchains import require_program
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend
 from waggle.sandbox.policy import SandboxPolicy
-from waggle.testrunner import runner
-from waggle.testrunner.results import TestResults
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.results import TestResults
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 PLAYWRIGHT_PROJECT = {

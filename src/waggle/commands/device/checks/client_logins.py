@@ -21,8 +21,8 @@ from waggle.commands.device.checks.findings import (
 )
 from waggle.errors import WaggleError
 from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.testrunner import runner
-from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.process import run_process
 from waggle.worktree import commits, run_dirs
 

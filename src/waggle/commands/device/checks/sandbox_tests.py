@@ -26,10 +26,11 @@ from waggle.commands.test_detection import (
 )
 from waggle.errors import WaggleError
 from waggle.sandbox import backend, withheld
-from waggle.testrunner import baselines, runner
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.environments import EnvironmentCache, SetupError
-from waggle.testrunner.runner import TestEnvironment, TestPlan
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment, TestPlan
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
+from waggle.testrunner.suites import baselines
 from waggle.utils.text import format_test_names
 from waggle.workqueue.settings import policy
 from waggle.worktree import commits, run_dirs

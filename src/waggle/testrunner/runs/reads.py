@@ -1,0 +1,173 @@
+"""Which files a test command read, and what follows from that. Pure.
+
+A read proves little: runners, coverage tools and build systems read files that no test uses, and a
+warm build reads none. So a read never counts as evidence for a change. Only a missing read, or the
+read of old build output, raises a suspicion.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+
+from msgspec import Struct
+
+from waggle.testrunner.changes.path_classifier import (
+    SOURCE_SUFFIXES,
+    PathClassifier,
+    is_test_data,
+    is_test_path,
+)
+from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
+from waggle.testrunner.ecosystems.inspection.checks import DATABASE_CLIENT
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.utils.files import iter_parent_dirs
+
+_STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
+_FILE_CHECK = re.compile(
+    r"(?:[\s!({}]|(?:if|then|elif|else|fi|while|until|do|done)(?=\s|$))*"
+    r"(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
+)
+
+
+class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The files of its checkout that one run of one command read.
+
+    Build output is named by its topmost untracked directory, or by the file if there is none.
+    """
+
+    tracked: frozenset[str] = frozenset()
+    """The source files, tests and test data of the commit that it read."""
+    prebuilt: frozenset[str] = frozenset()
+    """The developer's build output that it read, or may have read through a mount.
+
+    Output that the setup or a test command has written to does not count.
+    """
+    precompiled: frozenset[str] = frozenset()
+    """The part of `prebuilt` of which it read only compiled files."""
+    from_setup: frozenset[str] = frozenset()
+    """The build output of the setup that it read."""
+
+
+def merge_reads(observations: Collection[FileReads | None]) -> FileReads | None:
+    """Return what any of the `observations` read, or None if one of them is missing."""
+    known = [reads for reads in observations if reads is not None]
+    if not known or len(known) < len(observations):
+        return None
+    return FileReads(
+        **{
+            field: frozenset().union(*(getattr(reads, field) for reads in known))
+            for field in FileReads.__struct_fields__
+        }
+    )
+
+
+def claims_to_run_code(command: str) -> bool:
+    """Return whether `command` is more than a static check, or a shell test such as `test -f x`."""
+    is_file_check = all(map(_FILE_CHECK.match, _STEP_SEPARATOR.split(command)))
+    return not (is_file_check or is_static_check(command))
+
+
+def only_queries_services(command: str) -> bool:
+    """Return whether `command` is nothing but a database's own client and shell tests."""
+    steps = _STEP_SEPARATOR.split(command)
+    return all(DATABASE_CLIENT.match(step) or _FILE_CHECK.match(step) for step in steps)
+
+
+def has_loaded_tests(reads: FileReads | None) -> bool:
+    """Return whether test code of the checkout was read. A shell script may only be a wrapper."""
+    tests = filter(is_test_path, reads.tracked if reads else ())
+    return any(_find_language_suffixes(path) != ("",) for path in tests)
+
+
+def has_source_suffix(path: str) -> bool:
+    """Return whether `path` is named like code in a known language."""
+    return posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES
+
+
+class PackageLayout:
+    """The packages of one commit. A package is the root, or a directory with a project's marker."""
+
+    def __init__(self, classifier: PathClassifier) -> None:
+        self._classifier = classifier
+        self._packages = {
+            posixpath.dirname(path)
+            for path in classifier.paths
+            if posixpath.basename(path) in MARKERS and not _is_harness_marker(path)
+        }
+        self._tests: dict[str, list[str]] = defaultdict(list)
+        for path in sorted(classifier.paths):
+            if has_source_suffix(path) and is_test_path(path) and not is_test_data(path):
+                self._tests[self.find_package(path)].append(path)
+
+    def find_package(self, path: str) -> str:
+        """Return the directory of the innermost package that contains `path`; the root is ""."""
+        return next((parent for parent in iter_parent_dirs(path) if parent in self._packages), "")
+
+    def select_sources(self, paths: Iterable[str]) -> list[str]:
+        """Return the `paths` that are code, except tests, runner settings and test scripts."""
+        is_work = self._classifier.is_candidate_work
+        return sorted(path for path in paths if has_source_suffix(path) and is_work(path))
+
+    def find_unread_tests(self, reads: FileReads, sources: Iterable[str]) -> dict[str, list[str]]:
+        """Return the test files by package, where none in the language of `sources` was read."""
+        groups = {
+            (self.find_package(path), _find_language_suffixes(path))
+            for path in sources
+            if not (path in reads.tracked and _may_contain_tests(path))
+        }
+        unread: dict[str, list[str]] = {}
+        for package, suffixes in sorted(groups):
+            tests = [path for path in self._tests[package] if path.endswith(suffixes)]
+            if tests and reads.tracked.isdisjoint(tests):
+                unread.setdefault(package, []).extend(tests)
+        return unread
+
+    def find_prebuilt_output(self, reads: FileReads, sources: Iterable[str]) -> list[str]:
+        """Return the developer's build output that was read in the packages of `sources`.
+
+        Compiled output does not stand in for a file that was read itself, such as the interpreted
+        code next to an extension module.
+        """
+        outputs: dict[str, set[str]] = defaultdict(set)
+        for output in reads.prebuilt:
+            outputs[self.find_package(output)].add(output)
+        return sorted(
+            {
+                output
+                for path in sources
+                for output in outputs[self.find_package(path)]
+                if output not in reads.precompiled or path not in reads.tracked
+            }
+        )
+
+    def list_unread_sources(self, reads: FileReads, sources: Iterable[str]) -> list[str]:
+        """Return the existing `sources` that were read neither directly nor as new build output."""
+        rebuilt = set(map(self.find_package, reads.from_setup))
+        return [
+            path
+            for path in sources
+            if path in self._classifier.paths
+            and path not in reads.tracked
+            and self.find_package(path) not in rebuilt
+        ]
+
+
+def _is_harness_marker(path: str) -> bool:
+    """Return whether a marker only configures the tests of the package around it."""
+    return is_test_path(path) or (has_source_suffix(path) and "test" in posixpath.basename(path))
+
+
+def _find_language_suffixes(path: str) -> tuple[str, ...]:
+    """Return the suffixes of the tests that could cover `path`. Any test may cover a template."""
+    languages = (ecosystem.source_suffixes for ecosystem in ECOSYSTEMS if ecosystem.markers)
+    return next((suffixes for suffixes in languages if path.endswith(suffixes)), ("",))
+
+
+def _may_contain_tests(path: str) -> bool:
+    return any(
+        ecosystem.restore_inline_tests and path.endswith(ecosystem.source_suffixes)
+        for ecosystem in ECOSYSTEMS
+    )

@@ -1,0 +1,8 @@
+"""Prepare the dependencies and services that a commit needs.
+
+environments         caches one environment for each set of dependencies
+setup_plans          decides which setup command a commit needs
+setup_inputs         finds the files that a setup command depends on
+application          runs a candidate's application for `waggle try`
+service_failures     tells a failing service from a tree that breaks it
+"""

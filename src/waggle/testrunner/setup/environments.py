@@ -1,0 +1,358 @@
+"""Give each commit the test environment that its own dependencies require.
+
+DIR/env-KEY.json     names the finished environment of a key
+DIR/env-KEY-XXXX/    one setup run; a discarded one stays until `remove_unused`
+DIR/compiled/        the baseline's compiled dependencies
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import re
+import tempfile
+import weakref
+from collections.abc import Callable, Container, Iterable, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import FailedError
+from waggle.sandbox import mounts, process, withheld
+from waggle.sandbox.base import Sandbox
+from waggle.sandbox.network.gateway import NetworkGateway
+from waggle.sandbox.network.hosts import explain_denied_hosts
+from waggle.sandbox.scratch_dir import ScratchDir
+from waggle.sandbox.symlinks import is_package_environment
+from waggle.testrunner.ecosystems.base import Blocker, format_first_path_and_count
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.build_cache import BuildCache
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
+from waggle.utils.files import (
+    list_dir_if_present,
+    read_cache_file,
+    remove_if_present,
+    write_cache_file,
+)
+from waggle.utils.process import read_last_lines
+from waggle.worktree import run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+SETUP_TIMEOUT_S = 1800.0
+SETUP_ATTEMPTS = 2
+ERROR_LINES_MAX = 20
+ERROR_CHARS_MAX = 4000
+_BUILD_CACHE_DIR = "compiled"
+_ENTRY_NAME = re.compile(r"env-([0-9a-f]+)(?:\.json|-\w+)")
+_UNREACHABLE = Blocker(
+    message="a download could not reach its server",
+    next_step="Check this machine's network connection and registry settings, then try again.",
+)
+_MACHINE_SIGNS = {
+    # A recursive mkdir can report a read-only parent as missing.
+    r"\bEROFS\b|read-only ?file ?system|ENOENT: [\w ]+, mkdir '/": Blocker(
+        message="it tried to write to a path that is read-only in the sandbox",
+        next_step="To allow that, add --writable PATH with the path that the output names.",
+    ),
+    r"\bENOSPC\b|no space left on device": Blocker(
+        message="the disk is full", next_step="Free some disk space, then try again."
+    ),
+    r"\b(?:ENOTFOUND|EAI_AGAIN|ECONNRE\w+|ETIMEDOUT|E\w+UNREACH)\b|connection ?(?:refused|reset)"
+    r"|failure in name resolution|name or service not known|network is unreachable|no such host"
+    r"|could(?: not|n't) (?:resolve (?:host|proxy)|connect)|dns error|unknown ?host|i/o timeout"
+    r"|(?:connect(?:ion)?|read|operation) timed out|trouble with your network|bad gateway"
+    r"|service unavailable|gateway time-?out|too many requests": _UNREACHABLE,
+}
+"""What a failed setup prints, in any letter case, when the machine is the cause."""
+
+
+class SetupError(FailedError):
+    """The setup command failed on a commit.
+
+    `log` is the path of its full output. `blocker` is set if the output points to the sandbox or
+    the machine. A candidate can print such text, so that is a reason not to fail it, but no reason
+    to stop. `is_machine_fault` is set if the target's setup fails here in the same way, which a
+    candidate cannot arrange.
+    """
+
+    def __init__(
+        self,
+        command: str,
+        status: int,
+        log: str,
+        sandbox: Sandbox,
+        *,
+        timed_out: bool = False,
+        denied_hosts: Sequence[str] = (),
+    ) -> None:
+        outcome = f"exited with status {status}"
+        if timed_out:
+            outcome = f"was stopped after {SETUP_TIMEOUT_S:g} s (status {status})"
+        output = read_last_lines(log, ERROR_LINES_MAX)[-ERROR_CHARS_MAX:].strip()
+        next_step = (
+            f"Read its output in {log}, then fix the dependencies or pass another --setup CMD."
+        )
+        text = read_last_lines(log, runner.OUTPUT_LINES_MAX)
+        signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))
+        self.blocker = next(signs, None)
+        if denied_hosts:
+            cause, remedy = explain_denied_hosts(denied_hosts)
+            self.blocker = Blocker(message=cause, next_step=f"To {remedy}.")
+        elif self.blocker is None and (suspects := withheld.find_suspects(sandbox, command, text)):
+            cause, remedy = withheld.format_withheld(suspects)
+            self.blocker = Blocker(message=cause, next_step=remedy)
+        if self.blocker is not None:
+            outcome = f"{outcome}, and {self.blocker.message}"
+            next_step = f"Its output is in {log}. {self.blocker.next_step}"
+        super().__init__(
+            "failed",
+            f"the setup command {command!r} {outcome}" + (f":\n{output}" if output else ""),
+            next_step,
+        )
+        self.command = command
+        self.log = log
+        self.is_machine_fault = False
+
+
+class _FinishedSetup(Struct, frozen=True, kw_only=True):
+    """The record of a successful setup."""
+
+    directory: str
+    commit: str
+    sandbox: str
+    """The kind of sandbox that it ran in. Other kinds cannot use its files."""
+
+
+class _SharedSetupState:
+    """The state that concurrent callers with the same key share."""
+
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.failures: dict[str, SetupError] = {}
+
+
+class EnvironmentCache:
+    """Test environments by key. `notify` receives a line of text before each setup run."""
+
+    def __init__(
+        self,
+        base_env: TestEnvironment,
+        setup_command: str | None,
+        directory: str,
+        log_dir: str,
+        notify: Callable[[str], None] = lambda _message: None,
+    ) -> None:
+        build_cache = BuildCache(os.path.join(directory, _BUILD_CACHE_DIR))
+        self.base_env = msgspec.structs.replace(base_env, build_cache=build_cache)
+        self.setup_command = setup_command
+        self.target: str | None = None
+        """A commit that no candidate controls, on which a failed setup is tried for comparison."""
+        self.checked_targets: set[str] = set()
+        """The commits on which the services have been seen to start."""
+        self._directory = directory
+        self._scratch = ScratchDir(base_env.sandbox.runs_dir)
+        self._log_dir = log_dir
+        self._notify = notify
+        self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
+        self._sandbox = f"{base_env.sandbox.name}-{base_env.sandbox.supports_overlays}"
+        self._shared_states = weakref.WeakValueDictionary[str, _SharedSetupState]()
+
+    def compute_key(self, commit: str) -> str:
+        """Return the key of the commit's environment. Equal keys share one environment."""
+        return self._planner.plan_setup(commit).key
+
+    async def prepare(self, commit: str) -> TestEnvironment:
+        """Return the commit's environment, setting it up if necessary. Raise `SetupError`."""
+        plan = await asyncio.to_thread(self._planner.plan_setup, commit)
+        if plan.command is None:
+            return self.base_env
+        shared_state = self._shared_states.setdefault(plan.key, _SharedSetupState())
+        earlier_failure = shared_state.failures.get(commit)
+        async with shared_state.lock:
+            # Share a failure only with callers that waited for it, and only for the same commit:
+            # the network may be back by now, and another commit's code may have caused it.
+            failure = shared_state.failures.get(commit)
+            if failure is not None and failure is not earlier_failure:
+                raise failure
+            try:
+                prepared = self._find_finished_setup(plan.key) or await self._run_setup_with_retry(
+                    plan, commit
+                )
+            except SetupError as error:
+                shared_state.failures[commit] = error
+                raise
+        return self._attach_setup(prepared)
+
+    async def prepare_baseline(self, commit: str) -> TestEnvironment:
+        """Return the environment for the baseline, whose compiled dependencies later runs reuse.
+
+        No code of a candidate and no hidden test may run in it. Raise `SetupError`.
+        """
+        self.target = commit
+        build_cache = BuildCache(os.path.join(self._directory, _BUILD_CACHE_DIR), is_writable=True)
+        return msgspec.structs.replace(await self.prepare(commit), build_cache=build_cache)
+
+    async def invalidate_environment(self, commit: str) -> None:
+        """Make the next `prepare` set up from scratch. Running tests keep their environment."""
+        key = await asyncio.to_thread(self.compute_key, commit)
+        remove_if_present(self._get_record_path(key))
+
+    def force_locked_installs(self, commit: str) -> bool:
+        """Run locked installs from now on even if the user's checkout lists the same dependencies.
+
+        Return whether that changes the environment of `commit`.
+        """
+        before = self.compute_key(commit)
+        self._planner.force_locked_installs()
+        return self.compute_key(commit) != before
+
+    def describe_missing_setup(
+        self, commit: str, among: Container[str] | None = None, commands: Sequence[str] = ()
+    ) -> str:
+        """Return a sentence about changed dependencies that nothing installs, or "".
+
+        With `among`, only those files are considered. `commands` are the test commands.
+        """
+        plan = self._planner.plan_setup(commit)
+        paths = [
+            path
+            for path in plan.uninstalled
+            if (among is None or path in among)
+            and not self._planner.is_already_installed(commit, path, commands)
+        ]
+        if not paths:
+            return ""
+        needs = f"`{plan.missing_installer}` on PATH, or " if plan.missing_installer else ""
+        return (
+            f"The dependencies in {format_first_path_and_count(paths)} changed and were not "
+            f"installed, so this task needs {needs}a setup command: --setup CMD."
+        )
+
+    def is_installer_missing(self, commit: str) -> bool:
+        """Return whether this machine lacks the program that installs a changed dependency."""
+        return bool(self._planner.plan_setup(commit).missing_installer)
+
+    async def remove_unused(self, keep: Iterable[str]) -> None:
+        """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
+        commits = tuple(keep)
+        keys = await asyncio.to_thread(lambda: {self.compute_key(commit) for commit in commits})
+        unused = []
+        for name in sorted(list_dir_if_present(self._directory)):
+            match = _ENTRY_NAME.fullmatch(name)
+            shared_state = self._shared_states.get(match[1]) if match else None
+            if match is None or (shared_state is not None and shared_state.lock.locked()):
+                continue
+            path = os.path.join(self._directory, name)
+            if name.endswith(".json"):
+                if match[1] not in keys:
+                    os.remove(path)
+            elif match[1] not in keys or not self._is_current(match[1], name):
+                unused.append(path)
+        for path in unused:  # removing installed packages can take minutes
+            await asyncio.to_thread(process.kill_orphans, os.path.join(path, "run.process"))
+            await asyncio.to_thread(self._scratch.discard, path)
+
+    def _get_record_path(self, key: str) -> str:
+        return os.path.join(self._directory, f"env-{key}.json")
+
+    def _is_current(self, key: str, directory: str) -> bool:
+        record = read_cache_file(self._get_record_path(key), _FinishedSetup)
+        return record is not None and record.directory == directory
+
+    def _find_finished_setup(self, key: str) -> Worktree | None:
+        record = read_cache_file(self._get_record_path(key), _FinishedSetup)
+        if record is None or record.sandbox != self._sandbox:
+            return None
+        directory = os.path.join(self._directory, record.directory, "run")
+        tree = Worktree(run_dir=directory, base=record.commit)
+        return tree if os.path.exists(tree.initial_index_path) else None
+
+    def _attach_setup(self, prepared: Worktree) -> TestEnvironment:
+        """Return the base environment with `prepared`. A shared checkout has its own setup."""
+        shared_checkout = self.base_env.shared_checkout
+        mount_spec = mounts.read_provisions(shared_checkout) if shared_checkout else None
+        if mount_spec is None or mount_spec.prepared != prepared:
+            shared_checkout = None
+        return msgspec.structs.replace(
+            self.base_env, prepared=prepared, shared_checkout=shared_checkout
+        )
+
+    async def _run_setup_with_retry(self, plan: SetupPlan, commit: str) -> Worktree:
+        """Run the setup, and retry once if it fails, because networks are unreliable."""
+        for _ in range(SETUP_ATTEMPTS - 1):
+            with contextlib.suppress(SetupError):  # the last attempt reports it
+                return self._record_setup(plan, await self._run_setup(plan, commit))
+        try:
+            return self._record_setup(plan, await self._run_setup(plan, commit))
+        except SetupError as error:
+            error.is_machine_fault = await self._does_target_fail_alike(plan, commit, error)
+            raise
+
+    async def _does_target_fail_alike(
+        self, plan: SetupPlan, commit: str, error: SetupError
+    ) -> bool:
+        """Return whether the command that raised `error` on `commit` does so on the target too."""
+        if self.target is None or self.target == commit:
+            return self.target == commit and error.blocker is not None
+        target_plan = await asyncio.to_thread(self._planner.plan_setup, self.target)
+        if error.blocker is None and target_plan.command != plan.command:
+            return False  # that command may never have worked on the target
+        try:
+            # With what the user has downloaded, the target would not need the network.
+            tree = await self._run_setup(plan, self.target, is_cold=error.blocker == _UNREACHABLE)
+        except SetupError as target_error:
+            return target_error.blocker == error.blocker
+        await asyncio.to_thread(_remove_environment, os.path.dirname(tree.run_dir))
+        return False
+
+    async def _run_setup(self, plan: SetupPlan, commit: str, *, is_cold: bool = False) -> Worktree:
+        """Run the setup on `commit`. If `is_cold`, it gets none of the user's packages."""
+        command, hidden = plan.command or "", plan.withheld
+        for dir_path in (self._directory, self._log_dir):
+            os.makedirs(dir_path, exist_ok=True)
+        log = os.path.join(self._log_dir, f"set-up-{commit[:12]}.log")
+        directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._directory)
+        sandbox = self.base_env.sandbox.with_registry_credentials()
+        if is_cold:
+            policy = msgspec.structs.replace(sandbox.policy, withholds_caches=True)
+            sandbox = sandbox.with_policy(policy)
+            paths = await asyncio.to_thread(mounts.list_provisionable_paths, sandbox.repository)
+            root = sandbox.repository.work_tree or ""
+            hidden += tuple(path for path in paths if is_package_environment(f"{root}/{path}"))
+        env = msgspec.structs.replace(
+            self.base_env, sandbox=sandbox, prepared=None, shared_checkout=None
+        )
+        self._notify(f"running {command}")
+        tree = await runner.check_out_commit(
+            env, os.path.join(directory, "run"), commit, withheld=hidden
+        )
+        with NetworkGateway() as gateway:
+            process_end = await runner.run_setup_command(
+                env, tree, command, log, SETUP_TIMEOUT_S, gateway
+            )
+        if process_end.exit:
+            await asyncio.to_thread(gateway.record_refused_ports, log)
+            await asyncio.to_thread(_remove_environment, directory)
+            raise SetupError(
+                command,
+                process_end.exit,
+                log,
+                sandbox,
+                timed_out=process_end.timed_out,
+                denied_hosts=gateway.denied_hosts,
+            )
+        return tree
+
+    def _record_setup(self, plan: SetupPlan, tree: Worktree) -> Worktree:
+        """Make `tree` the environment of `plan`, and return it."""
+        directory = os.path.basename(os.path.dirname(tree.run_dir))
+        record = _FinishedSetup(directory=directory, commit=tree.base, sandbox=self._sandbox)
+        write_cache_file(self._get_record_path(plan.key), msgspec.json.encode(record))
+        return tree
+
+
+def _remove_environment(directory: str) -> None:
+    process.kill_orphans(os.path.join(directory, "run.process"))
+    run_dirs.remove_run_dir(directory)

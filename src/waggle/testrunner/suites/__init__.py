@@ -1,0 +1,14 @@
+"""Run all test commands on a tree, and decide what the baseline can show.
+
+suite_run            the result of all test commands on one tree
+suite_runner         produces and caches that result
+baselines            runs the tests on the base, and compares later runs with that
+baseline_check       decides whether the baseline can judge a change on this machine
+flaky                tells flaky tests from failing ones by running them again
+known_flaky          remembers on this device which tests have been flaky
+selection            derives a tree's result from one full run and a run of a few test files
+recording            records test runs in the log as checks
+machine_failures     finds the failures that the machine causes
+visibility           decides whether the tests saw a change
+untested             finds the parts of a project that no test covers
+"""

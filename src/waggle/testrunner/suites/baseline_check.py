@@ -1,0 +1,192 @@
+"""Test the commit that agents start from, and decide whether its tests can judge a change."""
+
+from __future__ import annotations
+
+import asyncio
+import glob
+import os
+from collections.abc import Set as AbstractSet
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.testrunner.discovery.check_trace import explain_early_stop
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.environment_errors import UnexplainedFailure
+from waggle.testrunner.runs.protections import list_missing_protections
+from waggle.testrunner.runs.runner import TestRun
+from waggle.testrunner.suites import machine_failures, visibility
+from waggle.testrunner.suites.suite_run import SuiteRun, build_suite_run, find_excusable_failures
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_count, format_test_names
+
+NAMES_MAX = 3
+"""The most tests that a warning names."""
+KNOWN_FAILURES_MAX = 20
+"""With more names than this, the suggested `known_failures` line has a glob for each file."""
+
+
+class CheckedBaseline(Struct, frozen=True, kw_only=True):
+    """A baseline with which agents may start."""
+
+    tested: TestedTree
+    warnings: tuple[str, ...] = ()
+
+
+async def check_baseline(
+    suite_runner: SuiteRunner,
+    commit: str,
+    *,
+    excuses_failures: bool,
+    is_branch_only: bool = False,
+) -> CheckedBaseline:
+    """Test `commit`, and raise `environment` if no candidate could be judged on this machine.
+
+    `excuses_failures` is true in the queue, where candidates may keep the baseline's failures. In a
+    race they may not, because fixing them is usually the task. `is_branch_only` is true for
+    the slow tests, which judge no single candidate. Raises SetupError.
+    """
+    environments = suite_runner.environments
+    await suite_runner.require_working_services(commit)
+    tested = await suite_runner.run_baseline(commit)
+    warnings = []
+    diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
+    for test_run in tested.test_runs:
+        blocker = await diagnose(suite_runner, commit, tested, test_run)
+        if blocker and blocker.is_fatal and excuses_failures:
+            if await asyncio.to_thread(environments.force_locked_installs, commit):
+                suite_runner.forget_result(commit)
+                return await check_baseline(
+                    suite_runner, commit, excuses_failures=True, is_branch_only=is_branch_only
+                )
+            if isinstance(blocker, UnexplainedFailure):  # a task may be the fix
+                blocker = msgspec.structs.replace(blocker, is_fatal=False)
+        if blocker and blocker.is_fatal:
+            suite_runner.forget_result(commit)
+            override = (
+                _suggest_known_failures(suite_runner, tested.suite) if excuses_failures else ""
+            )
+            raise WaggleError(
+                "environment",
+                f"the tests cannot run here, so no agent was started: {blocker.message}\n"
+                f"{read_last_lines(test_run.log)}",
+                f"{blocker.next_step}{override}",
+            )
+        if blocker:
+            warnings.append(f"{blocker.message}. {blocker.next_step}")
+        warnings.append(machine_failures.describe_skipped_tests(test_run))
+    if not suite_runner.settings.allows_placeholder_tests:
+        warnings += await _require_tests_of_checkout(
+            suite_runner, commit, tested, excuses_failures=excuses_failures
+        )
+    warnings += await visibility.list_visibility_warnings(
+        suite_runner, commit, tested.suite, is_branch_only=is_branch_only
+    )
+    for command, result in tested.suite.commands.items():
+        warnings += list_missing_protections(command, result.reporting_mode, result.results)
+    if excuses_failures:
+        warnings += _list_excuse_warnings(suite_runner, tested.suite)
+    return CheckedBaseline(tested=tested, warnings=tuple(filter(None, warnings)))
+
+
+async def _diagnose_for_queue(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
+) -> Blocker | None:
+    """Return the problem of `test_run`. Whatever the machine causes is fatal, unless listed."""
+    blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
+    failing = _get_command_suite(tested.suite, test_run.command).failing
+    if not failing:
+        return blocker if blocker and blocker.is_fatal else None
+    names = [name for name in failing if not suite_runner.settings.excuses.is_listed(name)]
+    if not names:
+        return None
+    if blocker and test_run.ended.timed_out:
+        return msgspec.structs.replace(blocker, is_fatal=True)
+    if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure):
+        return blocker
+    sign = await machine_failures.find_machine_failure(
+        suite_runner, commit, tested, test_run, names
+    )
+    return sign or blocker
+
+
+async def _diagnose_for_race(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
+) -> Blocker | None:
+    """Return the problem of `test_run`. A race excuses nothing, so a mere sign is a warning."""
+    blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
+    names = _get_command_suite(tested.suite, test_run.command).failing
+    if blocker or not names:
+        return blocker
+    sign = await machine_failures.find_machine_failure(
+        suite_runner, commit, tested, test_run, names
+    )
+    return sign and msgspec.structs.replace(sign, is_fatal=False)
+
+
+def _get_command_suite(suite: SuiteRun, command: str) -> SuiteRun:
+    return build_suite_run({command: suite.commands[command]})
+
+
+async def _require_tests_of_checkout(
+    suite_runner: SuiteRunner, commit: str, tested: TestedTree, *, excuses_failures: bool
+) -> list[str]:
+    """Raise `environment`, or return a warning, if a command would let every candidate through."""
+    empty = {run.command for run in tested.test_runs if runner.parse_run_output(run).found_no_tests}
+    commands = [
+        command
+        for command, result in tested.suite.commands.items()
+        if command not in empty
+        and (not result.exit or (excuses_failures and result.results.tests > result.results.fails))
+    ]
+    blind = await visibility.find_blind_command(suite_runner, commit, tested.suite, commands)
+    if blind and blind.is_fatal:
+        suite_runner.forget_result(commit)
+        message = f"no agent was started, because {blind.message}"
+        raise WaggleError("environment", message, blind.next_step)
+    return [f"{blind.message}. {blind.next_step}"] if blind else []
+
+
+def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
+    """Return the sentence with the line that lets the queue run despite the failures."""
+    excuses = suite_runner.settings.excuses
+    names = sorted(name for name in baseline.failing if not excuses.is_listed(name))
+    if not names:
+        return ""
+    if len(names) > KNOWN_FAILURES_MAX:
+        names = [
+            f"{glob.escape(name.partition('::')[0])}::*" if "::" in name else name for name in names
+        ]
+    entries = dict.fromkeys([*excuses.known_failures, *names])
+    line = ", ".join(msgspec.json.encode(entry).decode() for entry in entries)
+    return (
+        "\nTo accept changes that these tests cannot check, commit this line to .waggle.toml on "
+        f"the target: known_failures = [{line}]"
+    )
+
+
+def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
+    """Return what the user has to know about the failures that are, or are not, excused."""
+    excused = find_excusable_failures(baseline, suite_runner.settings.excuses)
+    warnings = []
+    if unexcused := sorted(baseline.failing_cases - excused):
+        warnings.append(
+            f"an invited worker excuses only what `known_failures` in .waggle.toml lists, so no "
+            f"candidate is accepted here unless it fixes {format_count(len(unexcused), 'test')}: "
+            f"{format_test_names(unexcused, NAMES_MAX)}"
+        )
+    return warnings + list_skipped_steps(suite_runner, baseline, excused)
+
+
+def list_skipped_steps(
+    suite_runner: SuiteRunner, run: SuiteRun, excused: AbstractSet[str]
+) -> list[str]:
+    """Return a sentence for each command that an `excused` failure may have cut short in `run`."""
+    env = suite_runner.environments.base_env
+    project = Project(env.repository.work_tree or os.devnull, env.environ)
+    commands = (name for name in run.commands if excused & _get_command_suite(run, name).failing)
+    return [sentence for name in commands if (sentence := explain_early_stop(project, name))]

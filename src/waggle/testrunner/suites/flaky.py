@@ -1,0 +1,183 @@
+"""Tell flaky tests from failing ones by running them again.
+
+A failed test is rerun alone, and fails if it never passes. Passing alone is not enough, because a
+bug may show only after other tests have run: the test must also pass in a full run, unless it is
+known to be flaky. The caller performs the runs, so these rules can also be simulated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Container
+from collections.abc import Set as AbstractSet
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.testrunner.runs.results import PASSING, TestOutcome, build_results
+from waggle.testrunner.suites.suite_run import CommandResult
+
+SELECTED_RERUNS_MAX = 5
+FULL_RERUNS_MAX = 2
+
+Rerun = Callable[[tuple[str, ...]], Awaitable[CommandResult]]
+"""Runs the command again on the named tests, or on all tests if no name is given."""
+
+
+class Expectation(Struct, frozen=True, kw_only=True):
+    """What is known about a command before it runs."""
+
+    failures: AbstractSet[str] = frozenset()
+    """The failures that do not count against the tree, and so need no rerun."""
+    known_flaky: Container[str] = frozenset()
+    test_count: int = 0
+    """How many tests it ran on the baseline."""
+    has_load_errors: bool = False
+    """Whether test files are expected not to load or build."""
+
+
+async def confirm_failures(
+    first: CommandResult, rerun: Rerun, expectation: Expectation
+) -> CommandResult:
+    """Return `first` without the failures that `rerun` shows to be flaky, which it then names."""
+    if _fails_as_a_whole(first, expectation):
+        second = await rerun(())
+        if not second.timed_out and not _fails_as_a_whole(second, expectation):
+            first = replace(second, has_flaky_exit=True)
+    if not _is_usable(first) or not _list_failing_cases(first) - expectation.failures:
+        return first
+    return await _Confirmation(first, rerun, expectation).run()
+
+
+def _is_usable(result: CommandResult) -> bool:
+    """Return whether a run finished with a report that can be believed."""
+    reported = result.results
+    return not result.timed_out and not reported.refusal and reported.canaries_ok is not False
+
+
+def _list_failing_cases(result: CommandResult) -> set[str]:
+    reported = result.results
+    names_all_failures = len(reported.failing) == reported.fails
+    return set(reported.failing) - reported.unloaded.keys() if names_all_failures else set()
+
+
+def _fails_as_a_whole(result: CommandResult, expectation: Expectation) -> bool:
+    """Return whether a run has a failure that no test can be rerun for."""
+    if not result.exit or not _is_usable(result):
+        return False
+    if unloaded := result.results.unloaded.keys():
+        return not expectation.has_load_errors and bool(unloaded - expectation.failures)
+    return not _list_failing_cases(result)
+
+
+class _Confirmation:
+    """The reruns of one command whose first run has failing tests."""
+
+    def __init__(self, first: CommandResult, rerun: Rerun, expectation: Expectation) -> None:
+        self._rerun = rerun
+        self._expectation = expectation
+        self._first = first
+        self._outcomes = dict(first.results.outcomes) or dict.fromkeys(
+            first.results.failing, "failed"
+        )
+        """The best outcome of each test in a full run."""
+        self._messages = dict(first.results.messages)
+        self._ever_failed = _list_failing_cases(first)
+        self._passed_alone: set[str] = set()
+        self._failed_alone: set[str] = set()
+        self._full_reruns = 0
+        self._test_count = first.results.tests
+        self._has_succeeded = False
+        """Whether a rerun exited with 0. Until then, something besides the tests may be failing."""
+
+    async def run(self) -> CommandResult:
+        while True:
+            await self._rerun_alone(self._list_suspects() - self._passed_alone)
+            if self._full_reruns >= FULL_RERUNS_MAX or not self._needs_full_run():
+                return self._build_result()
+            self._add_full_run(await self._rerun(()))
+
+    def _list_failing(self) -> set[str]:
+        """Return the tests that have not been shown to be flaky."""
+        known_flaky = self._expectation.known_flaky
+        return {
+            name
+            for name, outcome in self._outcomes.items()
+            if outcome == "failed" and not (name in self._passed_alone and name in known_flaky)
+        }
+
+    def _list_suspects(self) -> set[str]:
+        """Return the failing tests that count against the tree and may yet turn out to be flaky."""
+        failing_cases = self._list_failing() & self._ever_failed
+        return failing_cases - self._expectation.failures - self._failed_alone
+
+    def _needs_full_run(self) -> bool:
+        if self._list_suspects():
+            return True
+        if self._failed_alone:
+            return False
+        was_cut_short = self._test_count < self._expectation.test_count  # the runner may bail out
+        return was_cut_short or not (self._has_succeeded or self._list_failing())
+
+    async def _rerun_alone(self, names: set[str]) -> None:
+        if not self._first.results.outcomes:  # without a reporter, nothing can select tests
+            return
+        for _ in range(SELECTED_RERUNS_MAX):
+            if not names or self._full_reruns >= FULL_RERUNS_MAX:
+                break
+            result = await self._rerun(tuple(sorted(names)))
+            if result.results.tests >= self._test_count > len(names):  # the runner ran them all
+                self._add_full_run(result)
+            passed = self._list_passed(result) & names
+            self._has_succeeded |= bool(passed) and not result.exit
+            self._passed_alone |= passed
+            names -= passed
+            if result.timed_out:
+                break
+        self._failed_alone |= names
+
+    def _list_passed(self, result: CommandResult) -> set[str]:
+        if not _is_usable(result):
+            return set()
+        if self._first.results.outcomes:
+            return {name for name, outcome in result.results.outcomes.items() if outcome in PASSING}
+        # A summary names only failures, so the other tests passed if they all ran.
+        if not result.exit or (
+            _list_failing_cases(result) and result.results.tests >= self._test_count
+        ):
+            return self._outcomes.keys() - set(result.results.failing)
+        return set()
+
+    def _add_full_run(self, result: CommandResult) -> None:
+        self._full_reruns += 1
+        if not _is_usable(result) or result.results.canaries_ok != self._first.results.canaries_ok:
+            return
+        passed = self._list_passed(result)
+        self._outcomes = {
+            **result.results.outcomes,
+            **self._outcomes,
+            **dict.fromkeys(passed, "passed"),
+        }
+        self._messages = {**result.results.messages, **self._messages}
+        self._ever_failed |= _list_failing_cases(result) & self._outcomes.keys()
+        self._failed_alone -= passed
+        self._test_count = max(self._test_count, result.results.tests)
+        self._has_succeeded |= not result.exit
+
+    def _build_result(self) -> CommandResult:
+        first, failing = self._first, self._list_failing()
+        flaky = self._ever_failed - failing
+        first = replace(first, passed_alone=tuple(sorted(failing & self._passed_alone)))
+        if not flaky:
+            return first
+        if first.results.outcomes:
+            outcomes: dict[str, TestOutcome] = {**self._outcomes, **dict.fromkeys(flaky, "passed")}
+            reported = build_results(outcomes.items(), canaries_ok=first.results.canaries_ok)
+        else:
+            reported = replace(first.results, fails=len(failing), failing=tuple(sorted(failing)))
+        messages = {name: text for name, text in self._messages.items() if name in failing}
+        return replace(
+            first,
+            exit=0 if self._has_succeeded and not failing else first.exit,
+            results=replace(reported, unloaded=first.results.unloaded, messages=messages),
+            flaky=tuple(sorted(flaky)),
+        )

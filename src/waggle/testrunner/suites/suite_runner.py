@@ -1,0 +1,429 @@
+"""Runs the project's test commands on a tree, at most once for each tree.
+
+Every result that a verdict or the branch relies on comes from here, without its flaky failures.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from hashlib import blake2b
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.sandbox.process import ProcessEnd, kill_orphans
+from waggle.sandbox.service_spec import ServiceError
+from waggle.space import LocalSpace
+from waggle.state.tasks import WorkPaths
+from waggle.testrunner.changes import checkout
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.results import TestResults
+from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.runs.settings import TestSettings
+from waggle.testrunner.setup import service_failures
+from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
+from waggle.testrunner.suites import baselines, flaky, known_flaky
+from waggle.testrunner.suites.baselines import BaselineRun
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.utils.text import format_test_names
+from waggle.worktree import commits
+from waggle.worktree.run_dirs import remove_run_dir
+
+CACHED_TREES_MAX = 64
+"""The results of this many trees are kept in memory."""
+TIMINGS = ("test-runs", "test-runs.jsonl")
+"""The note that lists every test run with its purpose and duration."""
+_RESULTS_FORMAT = "2"
+"""Part of the name of a tree's notes, so that results without today's observations are not used."""
+
+
+class TestedTree(Struct, frozen=True):
+    """The result of testing one tree."""
+
+    suite: SuiteRun
+    test_runs: tuple[TestRun, ...] = ()
+    """Each command with its log; empty if the result was read from an earlier process's note."""
+
+
+class SuiteRunner:
+    """Runs a fixed list of test commands, each tree in its own environment."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        environments: EnvironmentCache,
+        settings: TestSettings,
+        directory: str,
+        hidden_dir: str | None = None,
+    ) -> None:
+        """Run the commands in `settings`, and check out trees under `directory`.
+
+        `hidden_dir` holds the commands' files if they are hidden tests.
+        """
+        self.space = space
+        self.environments = environments
+        self.settings = settings
+        self.commands = settings.commands
+        self.directory = directory
+        self.race_task: str | None = None
+        """The race whose directory gets the logs, for `clean` to free. It stores no result."""
+        self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
+        self._baseline: Mapping[str, CommandResult] = {}
+        """Shows how much reporting each command tolerates, and how many tests it has."""
+        self._tested: OrderedDict[str, TestedTree] = OrderedDict()
+        self._running: dict[str, asyncio.Lock] = {}
+
+    def compute_notes_name(self, commit: str) -> str:
+        """Return the name of the notes that hold the logs and results of `commit`'s tree."""
+        tree = commits.get_tree_id(self.space.repository, commit)
+        parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
+        return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
+
+    def find_cached_result(self, commit: str) -> TestedTree | None:
+        """Return what is known about `commit` without running anything.
+
+        Only a passing result outlives the process: the user may have repaired the machine since.
+        """
+        if not self.commands:
+            return TestedTree(SuiteRun())
+        notes = self.compute_notes_name(commit)
+        if notes in self._tested:
+            self._tested.move_to_end(notes)
+            return self._tested[notes]
+        stored = baselines.load_baseline(self.space, notes)
+        if not stored or any(result.exit for result in stored.values()):
+            return None
+        return self._cache_stored_result(commit, stored)
+
+    def adopt_baseline(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
+        """Use the `stored` results of an earlier baseline run for `commit`."""
+        self._set_target(commit)
+        return self._cache_stored_result(commit, stored)
+
+    def _set_target(self, commit: str) -> None:
+        if not self._hidden_dirs:  # hidden tests share the environments of the visible ones
+            self.environments.target = commit
+
+    def _cache_stored_result(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
+        results = {command: stored[command].to_command_result() for command in self.commands}
+        self._baseline = self._baseline or results
+        return self._cache_result(commit, TestedTree(build_suite_run(results)))
+
+    def forget_result(self, commit: str) -> None:
+        """Make the next request for `commit` run the tests again."""
+        notes = self.compute_notes_name(commit)
+        self._tested.pop(notes, None)
+        baselines.discard_baseline(self.space, notes)
+
+    async def run_baseline(
+        self,
+        commit: str,
+        on_command_start: Callable[[str], None] = lambda _command: None,
+        logs: str = "",
+    ) -> TestedTree:
+        """Test `commit`, and find out how much reporting each command tolerates.
+
+        With `logs`, the prefix of the log files, the tests run even if their result is known.
+        Raises SetupError.
+        """
+        self._set_target(commit)
+        async with self._get_lock(commit):
+            if not logs and (cached := self.find_cached_result(commit)):
+                return cached
+            test_env = await (
+                self._prepare_environment(commit)
+                if self._hidden_dirs
+                else self.environments.prepare_baseline(commit)
+            )
+            plan = replace(self._build_test_plan(commit), reporting_modes={})
+            directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
+            test_runs = await service_failures.run_on_target(
+                lambda: baselines.run_baseline(
+                    test_env, plan, directory, logs or own_logs, on_command_start
+                )
+            )
+            self._record_timing(commit, "base", test_runs)
+            self._baseline = _summarize_runs(test_runs).suite.commands
+            tested = await self.drop_flaky_failures(commit, _summarize_runs(test_runs))
+            self._baseline = tested.suite.commands
+            return self._store_result(commit, tested)
+
+    async def test_commit(
+        self, commit: str, purpose: str, expected_failures: AbstractSet[str] = frozenset()
+    ) -> TestedTree:
+        """Return the result of testing `commit`; `purpose` names the run in logs.
+
+        The failures in `expected_failures` are not rerun.
+        """
+        async with self._get_lock(commit):
+            if cached := self.find_cached_result(commit):
+                return cached
+            first = await self.run_tests_with_modified_files(commit, purpose)
+            expectation = flaky.Expectation(failures=expected_failures)
+            return self._store_result(
+                commit, await self.drop_flaky_failures(commit, first, expectation)
+            )
+
+    async def test_work_on_base(
+        self, base: str, commit: str, work_paths: WorkPaths, logs: str
+    ) -> TestedTree:
+        """Run the tests of `base` on the work in `commit`, and write the logs to the prefix `logs`.
+
+        The tests run even if their result is known.
+        """
+        repository, environ = self.space.repository, self.environments.base_env.environ
+        mixed = await asyncio.to_thread(
+            checkout.build_test_commit, repository, base, commit, work_paths, self.commands, environ
+        )
+        plan = replace(self._build_test_plan(mixed.commit), base=base, work_paths=work_paths)
+        tested = await self.drop_flaky_failures(mixed.commit, await self._run(plan, "old", logs))
+        test_runs = tuple(replace(test_run, test_commit=mixed) for test_run in tested.test_runs)
+        return self._store_result(mixed.commit, TestedTree(tested.suite, test_runs))
+
+    async def run_tests_with_modified_files(
+        self,
+        commit: str,
+        purpose: str,
+        files: Mapping[str, bytes] | None = None,
+        only_tests: Sequence[str] = (),
+        commands: Sequence[str] = (),
+    ) -> TestedTree:
+        """Test `commit` once, with `files` written over it, and without using the cache.
+
+        `only_tests` limits the run to some tests or test files, and `commands` to some commands.
+        """
+        plan = replace(
+            self._build_test_plan(commit),
+            tests=tuple(commands) or self.commands,
+            files=files or {},
+            only_tests=tuple(only_tests),
+        )
+        return await self._run(plan, purpose)
+
+    async def drop_flaky_failures(
+        self,
+        commit: str,
+        first: TestedTree,
+        expectation: flaky.Expectation | None = None,
+        scope: Sequence[str] = (),
+    ) -> TestedTree:
+        """Return `first`, a run of `commit`, without the failures that are flaky.
+
+        `scope` names the test files that the run was limited to.
+        """
+        if not first.suite.failing:
+            return first
+        known = frozenset(known_flaky.load_flaky_tests(self.space))
+        expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
+        test_runs = list(first.test_runs)
+        for index, test_run in enumerate(test_runs):
+            commands = list_rerun_commands(first, test_run)
+            test_runs[index] = await self._confirm(commit, test_run, commands, expectation, scope)
+        tested = _summarize_runs(test_runs)
+        known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
+        return tested
+
+    async def _confirm(
+        self,
+        commit: str,
+        first: TestRun,
+        commands: Sequence[str],
+        expectation: flaky.Expectation,
+        scope: Sequence[str],
+    ) -> TestRun:
+        full_runs = [first]
+
+        async def rerun(only_tests: tuple[str, ...]) -> CommandResult:
+            tested = await self.run_tests_with_modified_files(
+                commit, "rerun", None, only_tests or scope, commands
+            )
+            if not only_tests:
+                full_runs.append(tested.test_runs[-1])
+            return _to_command_result(tested.test_runs[-1])
+
+        if not scope and first.command in self._baseline:
+            test_count = self._baseline[first.command].results.tests
+            expectation = replace(expectation, test_count=test_count)
+        result = await flaky.confirm_failures(_to_command_result(first), rerun, expectation)
+        shown = full_runs[1] if result.has_flaky_exit else first
+        names = build_suite_run({first.command: result}).flaky
+        if names:
+            listed = format_test_names(sorted(names), len(names))
+            runner.append_log_message(shown, f"ignoring flaky failures: {listed}")
+        if result.passed_alone:
+            listed = format_test_names(result.passed_alone, len(result.passed_alone))
+            runner.append_log_message(shown, f"these pass alone, but not with the others: {listed}")
+        return replace(
+            shown,
+            ended=replace(shown.ended, exit=result.exit),
+            results=result.results if shown.results else None,
+            flaky=tuple(sorted(names)),
+            passed_alone=result.passed_alone,
+        )
+
+    async def require_working_services(self, target: str) -> None:
+        """Raise `environment` if the services do not start on `target`. Raises SetupError."""
+        if target not in self.environments.checked_targets:
+            logs = self.space.get_run_path(self.race_task or self.compute_notes_name(target))
+            await service_failures.require_working_services(
+                self.environments, target, self.directory, logs
+            )
+            self.environments.checked_targets.add(target)
+
+    async def _run(self, plan: TestPlan, purpose: str, logs: str = "") -> TestedTree:
+        try:
+            test_runs = await service_failures.run_on_candidate(
+                lambda: self._run_plan(plan, purpose, logs), self._run_control, self.environments
+            )
+        except SetupError as error:
+            return _build_setup_failure(error, plan.tests)
+        except ServiceError as error:
+            return _build_untested_tree(SuiteRun(setup_error=error.message), plan.tests, error.log)
+        return _summarize_runs(test_runs)
+
+    async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
+        test_env = await self._prepare_environment(plan.commit)
+        directory, own_logs = self._reserve_checkout_and_log_paths(plan.commit, purpose)
+        logs = logs or own_logs
+        test_runs = [
+            await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
+            for test_run in await runner.run_tests(test_env, plan, directory, logs)
+        ]
+        self._record_timing(plan.commit, purpose, test_runs, partial=bool(plan.only_tests))
+        return test_runs
+
+    async def _run_control(self, failure: ServiceError) -> None:
+        """Take the services on the target as far as another tree took them before `failure`."""
+        services = self.environments.base_env.sandbox.policy.services
+        plan = self._build_test_plan(
+            self.environments.target or (services.commit if services else "")
+        )
+        if failure.stage != "run":
+            plan = replace(plan, tests=(":",))
+        try:
+            await self._run_plan(plan, "control")
+        except SetupError as error:
+            raise WaggleError(
+                "environment", f"on the target {error.message}", error.next_step
+            ) from error
+
+    async def _prepare_environment(self, commit: str) -> TestEnvironment:
+        test_env = await self.environments.prepare(commit)
+        if not self._hidden_dirs:
+            return test_env
+        policy = test_env.sandbox.policy
+        hidden = tuple(path for path in policy.hidden if path not in self._hidden_dirs)
+        sandbox = test_env.sandbox.with_policy(replace(policy, hidden=hidden))
+        return replace(test_env, sandbox=sandbox, shared_checkout=None)
+
+    def _get_lock(self, commit: str) -> asyncio.Lock:
+        return self._running.setdefault(self.compute_notes_name(commit), asyncio.Lock())
+
+    def _store_result(self, commit: str, tested: TestedTree) -> TestedTree:
+        if tested.suite.setup_error:  # often the network, so the next request tries again
+            return tested
+        if self.race_task is None:
+            baselines.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
+        return self._cache_result(commit, tested)
+
+    def _cache_result(self, commit: str, tested: TestedTree) -> TestedTree:
+        self._tested[self.compute_notes_name(commit)] = tested
+        if len(self._tested) > CACHED_TREES_MAX:
+            self._tested.popitem(last=False)
+        return tested
+
+    def _build_test_plan(self, commit: str) -> TestPlan:
+        return TestPlan(
+            base=commit,
+            commit=commit,
+            tests=self.commands,
+            report_globs=self.settings.report_globs,
+            timeout_s=self.settings.timeout_s,
+            hidden_mounts=self._hidden_dirs,
+            reporting_modes={
+                command: result.reporting_mode for command, result in self._baseline.items()
+            },
+        )
+
+    def _reserve_checkout_and_log_paths(self, commit: str, purpose: str) -> tuple[str, str]:
+        """Return an unused directory for the checkout and the prefix for its logs."""
+        notes = self.space.get_run_path(self.race_task or self.compute_notes_name(commit))
+        os.makedirs(notes, exist_ok=True)
+        logs = tempfile.mkdtemp(prefix=f"{purpose}-", dir=notes)
+        return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(
+            logs, "run"
+        )
+
+    def _record_timing(
+        self, commit: str, purpose: str, test_runs: Iterable[TestRun], *, partial: bool = False
+    ) -> None:
+        row = {
+            "purpose": purpose,
+            "tree": commits.get_tree_id(self.space.repository, commit),
+            "partial": partial,
+            "duration_ms": sum(test_run.ended.duration_ms for test_run in test_runs),
+        }
+        path = self.space.get_run_path(self.race_task or TIMINGS[0], TIMINGS[1])
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(path, "ab") as file:
+            file.write(msgspec.json.encode(row) + b"\n")
+
+
+def clean_up_killed_runs(directory: str) -> None:
+    """Stop the tests that a killed worker or race left in `directory`, and remove their trees."""
+    names = os.listdir(directory) if os.path.isdir(directory) else []
+    for name in names:
+        if name.endswith(".process"):
+            kill_orphans(os.path.join(directory, name))
+    for name in names:
+        if name.startswith("test-"):
+            remove_run_dir(os.path.join(directory, name))
+
+
+def list_rerun_commands(tested: TestedTree, test_run: TestRun) -> list[str]:
+    """Return the command of `test_run`, after the earlier ones that may build what it needs."""
+    earlier = tested.test_runs[: tested.test_runs.index(test_run)]
+    builds = [run.command for run in earlier if not (run.results or is_static_check(run.command))]
+    return [*builds, test_run.command]
+
+
+def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTree:
+    """Return the result of a tree whose setup failed, or raise `environment` if it is blameless."""
+    if error.is_machine_fault:
+        message = f"nothing was tested, because {error.message}"
+        raise WaggleError("environment", message, error.next_step) from error
+    advice = error.blocker.next_step if error.blocker else ""
+    suite = SuiteRun(setup_error=error.message, setup_advice=advice)
+    return _build_untested_tree(suite, commands, error.log)
+
+
+def _build_untested_tree(suite: SuiteRun, commands: Sequence[str], log: str) -> TestedTree:
+    ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+    return TestedTree(
+        suite, tuple(TestRun(command=name, ended=ended, log=log) for name in commands)
+    )
+
+
+def _summarize_runs(test_runs: Sequence[TestRun]) -> TestedTree:
+    results = {test_run.command: _to_command_result(test_run) for test_run in test_runs}
+    return TestedTree(build_suite_run(results), tuple(test_runs))
+
+
+def _to_command_result(test_run: TestRun) -> CommandResult:
+    return CommandResult(
+        exit=test_run.ended.exit,
+        results=test_run.results or TestResults(),
+        timed_out=test_run.ended.timed_out,
+        reporting_mode=test_run.reporting_mode,
+        reads=(test_run.reads,),
+        flaky=test_run.flaky,
+        passed_alone=test_run.passed_alone,
+    )

@@ -1,0 +1,329 @@
+"""Decide whether the tests saw a change, and confirm a suspicion by corrupting files."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import weakref
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.state.tasks import WorkPaths
+from waggle.testrunner.changes import checkout
+from waggle.testrunner.changes.commit_files import CommitFiles
+from waggle.testrunner.changes.path_classifier import is_test_path
+from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.build_output import find_build_commands
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.runs.read_observer import iter_output_files
+from waggle.testrunner.runs.reads import (
+    FileReads,
+    PackageLayout,
+    claims_to_run_code,
+    has_loaded_tests,
+    merge_reads,
+    only_queries_services,
+)
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun
+from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.utils.text import format_count, format_truncated_list
+from waggle.worktree import commits
+
+CORRUPT_CONTENT = b")]} waggle corrupted this file to find out whether the tests use it\n"
+NAMES_MAX = 3
+"""The most paths that one message names."""
+TEST_FILES_READ_MAX = 50
+"""How many of a package's test files are searched for a test."""
+UNOBSERVED_CAVEAT = (
+    "waggle could not observe which files the tests read (the checkout does not record access "
+    "times)"
+)
+_RUN_IN_CHECKOUT_HINT = (
+    "It may be testing an installed copy, or a container that mounts your own files. Choose a "
+    "command that tests its working directory with --test CMD."
+)
+_SHELL_SCRIPT = re.compile(r"(?:(?:ba)?sh |\./)(\S+)")
+_IMPORT_LINE = re.compile(r"^\s*(?:from|import|use) .*|\brequire\b.*", re.MULTILINE)
+_TEST_DECLARATION = re.compile(
+    "|".join(filter(None, (ecosystem.test_declaration_pattern for ecosystem in ECOSYSTEMS)))
+)
+
+
+class Visibility(Struct, frozen=True, kw_only=True):
+    """What the files that the tests read say about a change."""
+
+    review_reason: str = ""
+    """Why a pass says nothing about the change, or "" if there is no such reason."""
+    caveats: tuple[str, ...] = ()
+    was_loaded: bool = False
+    """Whether a command did load every changed source file, and no old build of it."""
+
+
+class _Confirmations:
+    """What corrupting files has shown about one suite, so that no candidate repeats it."""
+
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.commands_using_sources: set[str] = set()
+        self.used_outputs: list[frozenset[str]] = []
+        """Groups of build output, of each of which the tests use at least one."""
+        self.unused_outputs: set[str] = set()
+
+
+_CONFIRMATIONS = weakref.WeakKeyDictionary[SuiteRunner, _Confirmations]()
+
+
+async def check_change_was_seen(
+    suite_runner: SuiteRunner,
+    commit: str,
+    reads: Mapping[str, Sequence[FileReads | None]],
+    changed_paths: Collection[str],
+) -> Visibility:
+    """Return what `reads`, by command, say about the `changed_paths` of the tested `commit`."""
+    tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
+    sources = tree.layout.select_sources(changed_paths)
+    if not sources or not any(map(claims_to_run_code, reads)):
+        return Visibility()
+    observed = _merge_test_reads(reads)
+    if observed is not None:
+        unread = tree.layout.list_unread_sources(observed, sources)
+        label = f"no test loaded {format_truncated_list(unread, NAMES_MAX)}"
+        reason = await tree.explain_review(observed, sources)
+        was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(observed, sources))
+        caveats = (label,) if unread else ()
+        return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
+    # Candidates that are layered over a shared checkout cannot be observed, but their base was.
+    shared = suite_runner.environments.base_env.shared_checkout
+    base = suite_runner.find_cached_result(shared.base) if shared else None
+    base_reads = _merge_test_reads(_get_reads(base.suite)) if base else None
+    reason = await tree.explain_review(base_reads, sources) if base_reads else ""
+    return Visibility(review_reason=reason, caveats=(UNOBSERVED_CAVEAT,))
+
+
+async def find_blind_command(
+    suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, commands: Iterable[str]
+) -> Blocker | None:
+    """Return a blocker if one of `commands` gives the same result with all sources corrupted.
+
+    It is not fatal if the command evidently was not written to run any of them.
+    """
+    tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
+    sources = tree.layout.select_sources(tree.files.entries)
+    known = tree.confirmations.commands_using_sources
+    reads = {command: merge_reads(baseline.commands[command].reads) for command in commands}
+    suspects = [
+        command
+        for command, observed in reads.items()
+        if claims_to_run_code(command)
+        and command not in known
+        and (observed is None or observed.tracked.isdisjoint(sources))
+    ]
+    if not sources or not suspects:
+        return None
+    files = dict.fromkeys(sources, CORRUPT_CONTENT)
+    run = (await suite_runner.run_tests_with_modified_files(commit, "confirm", files)).suite
+    blockers = []
+    for command in suspects:
+        if (
+            run.setup_error
+            or _is_worse(baseline.commands[command], run.commands[command])
+            or await asyncio.to_thread(tree.may_test_setup_output, reads[command], sources)
+        ):
+            known.add(command)
+            continue
+        outputs = sorted((reads[command] or FileReads()).prebuilt)
+        advice = tree.suggest_rebuild(outputs) if outputs else _RUN_IN_CHECKOUT_HINT
+        blocker = Blocker(
+            message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
+            f"the same with {format_count(len(sources), 'source file')} corrupted",
+            next_step=f"{advice}\nIf the command is only a placeholder, commit this line to "
+            ".waggle.toml: placeholder_tests = true",
+            is_fatal=bool(outputs) or tree.is_meant_to_test(command, reads[command], sources),
+        )
+        blockers.append(blocker)
+    return max(blockers, key=lambda blocker: blocker.is_fatal, default=None)
+
+
+async def list_visibility_warnings(
+    suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, *, is_branch_only: bool
+) -> list[str]:
+    """Return warnings about the changes that the tests will not see, judging by the `baseline`."""
+    tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
+    sources = tree.layout.select_sources(tree.files.entries)
+    if not sources or not any(map(claims_to_run_code, baseline.commands)):
+        return []
+    reads = _merge_test_reads(_get_reads(baseline))
+    if reads is None:
+        return [f"{UNOBSERVED_CAVEAT}, so old build output and tests that never run go unnoticed"]
+    warnings = [
+        f"{reason}, so changes to that code will need review. Add a command that runs them to "
+        "`tests` in .waggle.toml, or pass it with --test CMD."
+        for reason in await asyncio.to_thread(tree.describe_unread_tests, reads, sources)
+        if not is_branch_only
+    ]
+    # An incremental compiler has nothing to rebuild on the baseline, but it does for a change.
+    outputs = [
+        output
+        for output in tree.list_suspect_outputs(reads, sources)
+        if output not in reads.precompiled
+    ]
+    if await tree.confirm_output_is_used(outputs):
+        effect = "are hidden from the slow tests" if is_branch_only else "will need review"
+        warnings.append(
+            f"{_describe_old_output(outputs)}, so changes to its source {effect}. "
+            f"{tree.suggest_rebuild(outputs)}"
+        )
+    return warnings
+
+
+class _ObservedTree:
+    """One commit whose tests have run."""
+
+    def __init__(self, suite_runner: SuiteRunner, commit: str) -> None:
+        env = suite_runner.environments.base_env
+        self._runner = suite_runner
+        self._commit = commit
+        self._repository = env.repository
+        self._project = Project(env.repository.work_tree or os.devnull, env.environ)
+        self.confirmations = _CONFIRMATIONS.setdefault(suite_runner, _Confirmations())
+        self.files = CommitFiles(env.repository, commit)
+        self.layout = PackageLayout(
+            checkout.build_path_classifier(
+                suite_runner.commands, self.files.entries, self.files.read_text, WorkPaths()
+            )
+        )
+
+    async def explain_review(self, reads: FileReads, sources: Sequence[str]) -> str:
+        """Return why a change to `sources` needs review, or "" if it does not."""
+        outputs = self.list_suspect_outputs(reads, sources)
+        if await self.confirm_output_is_used(outputs):
+            return _describe_old_output(outputs)
+        return next(iter(await asyncio.to_thread(self.describe_unread_tests, reads, sources)), "")
+
+    def describe_unread_tests(self, reads: FileReads, sources: Sequence[str]) -> list[str]:
+        """Return a clause for each package of `sources` whose tests no command read."""
+        slow_commands = self._runner.settings.slow_commands
+        return [
+            f"no test command read the tests in {package or '.'}/ "
+            f"({format_truncated_list(tests, 1)})"
+            for package, tests in self.layout.find_unread_tests(reads, sources).items()
+            if not any(package in command for command in slow_commands)
+            and any(
+                _TEST_DECLARATION.search(self.files.read_text(path))
+                for path in tests[:TEST_FILES_READ_MAX]
+            )
+        ]
+
+    def is_meant_to_test(
+        self, command: str, reads: FileReads | None, sources: Iterable[str]
+    ) -> bool:
+        """Return whether `command` is more than shell checks, or tests that import no source."""
+        script = _SHELL_SCRIPT.fullmatch(command)
+        if script and script[1] in self.files.entries:
+            lines = self.files.read_text(script[1]).splitlines()
+            code = [line for line in lines if claims_to_run_code(line) and not line.startswith("#")]
+            # A run's own database starts empty, so it holds no installed copy of the code.
+            has_services = self._runner.environments.base_env.sandbox.policy.services is not None
+            if not code or (has_services and all(map(only_queries_services, code))):
+                return False
+        if reads is None or not has_loaded_tests(reads):
+            return True
+        texts = map(self.files.read_text, sorted(reads.tracked)[:TEST_FILES_READ_MAX])
+        imports = " ".join(line for text in texts for line in _IMPORT_LINE.findall(text))
+        names = {part for path in sources for part in os.path.splitext(path)[0].split("/")}
+        return not names.isdisjoint(re.findall(r"[\w-]+", imports))
+
+    def list_suspect_outputs(self, reads: FileReads, sources: Sequence[str]) -> list[str]:
+        """Return the old output of `sources`. Without a build, a hidden directory is a tool's."""
+        return [
+            output
+            for output in self.layout.find_prebuilt_output(reads, sources)
+            if not os.path.basename(output).startswith(".") or self._find_build_commands(output)
+        ]
+
+    async def confirm_output_is_used(self, outputs: Collection[str]) -> bool:
+        """Return whether corrupting `outputs` breaks a test. Some runners read unused files."""
+        known = self.confirmations
+        async with known.lock:
+            suspects = frozenset(outputs) - known.unused_outputs
+            if not suspects or any(group <= suspects for group in known.used_outputs):
+                return bool(suspects)
+            paths = (
+                path
+                for output in suspects
+                for path in iter_output_files(self._project.root, output)
+            )
+            files = await asyncio.to_thread(dict.fromkeys, paths, CORRUPT_CONTENT)
+            tested = await self._runner.run_tests_with_modified_files(
+                self._commit, "confirm", files
+            )
+            if tested.suite.setup_error:
+                return True
+            if await self._has_new_failures(tested.suite):
+                known.used_outputs.append(suspects)
+                return True
+            known.unused_outputs |= suspects
+            return False
+
+    async def _has_new_failures(self, corrupted: SuiteRun) -> bool:
+        if not corrupted.failing:
+            return False
+        intact = (await self._runner.test_commit(self._commit, "confirm")).suite
+        return any(
+            _is_worse(result, corrupted.commands[command])
+            for command, result in intact.commands.items()
+            if claims_to_run_code(command)
+        )
+
+    def may_test_setup_output(self, reads: FileReads | None, sources: Iterable[str]) -> bool:
+        """Return whether a command works in the checkout, on what the setup builds from `sources`.
+
+        Corrupting the sources after the setup has run cannot affect such a command.
+        """
+        if reads is not None and not reads.from_setup and not any(map(is_test_path, reads.tracked)):
+            return False
+        git = commits.open_common_git(self._repository)
+        blob = git.run("hash-object", "-w", "--stdin", data=CORRUPT_CONTENT).decode().strip()
+        files = dict.fromkeys(sources, checkout.TreeEntry("100644", blob))
+        tree = checkout.write_tree(self._repository, self._commit, files)
+        changed = commits.commit_tree(self._repository, tree, self._commit, "Change the sources")
+        compute_key = self._runner.environments.compute_key
+        return compute_key(changed) != compute_key(self._commit)
+
+    def suggest_rebuild(self, outputs: Iterable[str]) -> str:
+        """Return the sentence that names the setup that rebuilds `outputs`."""
+        found = list(filter(None, map(self._find_build_commands, outputs)))
+        setup = self._runner.environments.setup_command
+        installs = [setup] if setup else [install for install, _ in found]
+        steps = dict.fromkeys([*installs, *([build for _, build in found] or ["BUILD_COMMAND"])])
+        line = msgspec.json.encode(" && ".join(steps)).decode()
+        return f"To rebuild it for each change, commit this line to .waggle.toml: setup = {line}"
+
+    def _find_build_commands(self, output: str) -> tuple[str, str] | None:
+        return find_build_commands(self._project, self.layout.find_package(output))
+
+
+def _get_reads(suite: SuiteRun) -> dict[str, Sequence[FileReads | None]]:
+    return {command: result.reads for command, result in suite.commands.items()}
+
+
+def _merge_test_reads(reads: Mapping[str, Sequence[FileReads | None]]) -> FileReads | None:
+    return merge_reads(
+        [merge_reads(reads[command]) for command in filter(claims_to_run_code, reads)]
+    )
+
+
+def _describe_old_output(outputs: Collection[str]) -> str:
+    names = format_truncated_list(outputs, NAMES_MAX)
+    return f"the tests use build output from your checkout that was not rebuilt ({names})"
+
+
+def _is_worse(intact: CommandResult, corrupted: CommandResult) -> bool:
+    """Return whether corrupting files made a command fail, or run or pass fewer tests."""
+    before, after = intact.results, corrupted.results
+    fails_newly = bool(corrupted.exit) and not intact.exit
+    return fails_newly or after.tests - after.fails < before.tests - before.fails

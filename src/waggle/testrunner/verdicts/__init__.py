@@ -1,0 +1,7 @@
+"""Decide whether a candidate completes its task.
+
+verdict              decides whether a candidate completes its task
+gate                 performs the test runs that a verdict depends on
+mutation_check       detects code that fools the tests
+unrun_tests          finds edits to tests that did not run
+"""

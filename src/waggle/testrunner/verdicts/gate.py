@@ -1,0 +1,383 @@
+"""The gate: performs the test runs that `verdict.py` asks for until it reaches a verdict.
+
+Commands reach it through `agents/reviews/judging.py`, which supplies what belongs to the task.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections.abc import Iterable, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.ranking.verdicts import Verdict, VerdictRecord
+from waggle.space import Draft, LocalSpace
+from waggle.state.tasks import WorkPaths
+from waggle.testrunner.changes.dependencies import list_added_packages
+from waggle.testrunner.changes.mixed_trees import TreeMixer
+from waggle.testrunner.changes.mutated_tests import MutatedTests
+from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
+from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.runs.environment_errors import UnexplainedFailure
+from waggle.testrunner.runs.protections import list_missing_protections
+from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_blocker
+from waggle.testrunner.suites import selection
+from waggle.testrunner.suites.baseline_check import list_skipped_steps
+from waggle.testrunner.suites.flaky import Expectation
+from waggle.testrunner.suites.recording import CHECKER
+from waggle.testrunner.suites.suite_run import SuiteRun, find_expected_failures, find_new_failures
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.visibility import check_change_was_seen
+from waggle.testrunner.verdicts import mutation_check
+from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
+from waggle.utils.text import WITHHELD_TEXT
+
+_NO_MUTATION = (
+    "not checked for code that subverts assertions: found no expected value that waggle can change"
+)
+
+
+class GateRequest(Struct, frozen=True, kw_only=True):
+    """A candidate to judge."""
+
+    base: str
+    """The commit that its agent started from."""
+    commit: str
+    target: str | None = None
+    """The target's commit below `base`, if there are queued candidates between the two."""
+    work_paths: WorkPaths = WorkPaths()
+    evidence: Evidence = Evidence()
+    """What the caller already knows, such as how the agent ended."""
+    may_derive: bool = False
+    """Whether results may be derived, because the tree is tested in full before it lands."""
+
+
+class MutationCheck(Struct, frozen=True, kw_only=True):
+    """What the base's tests with wrong expected values showed about a candidate."""
+
+    fooled_tests: tuple[str, ...] = ()
+    test_run: TestRun | None = None
+    """The run that shows it; None if the candidate has no code that could subvert them."""
+
+
+class GateResult(Struct, frozen=True, kw_only=True):
+    """A verdict with what it was derived from."""
+
+    verdict: Verdict
+    evidence: Evidence
+    own: TestedTree | None
+    """The run on the candidate as it is; None if the verdict did not need it."""
+    mutation: MutationCheck | None = None
+    """The check for code that subverts assertions; None if it was not made."""
+
+    @property
+    def has_passed_in_full(self) -> bool:
+        """Whether the candidate's tree passed a full run, and the candidate may land."""
+        own, verdict = self.evidence.runs.get("own"), self.verdict
+        if own is None or own.is_derived or own.setup_error:
+            return False
+        has_new_failures = find_new_failures(self.evidence.runs["base"], own, self.evidence.excuses)
+        return not has_new_failures and (verdict.is_accepted or verdict.awaits_review)
+
+
+async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResult:
+    """Return the verdict on `request.commit`, running only the tests that it depends on."""
+    runs = _GateRuns(suite_runner, request)
+    evidence = await asyncio.to_thread(runs.gather_static_evidence)
+    while isinstance(verdict := decide_verdict(evidence), RunRequest):
+        evidence = await runs.add_evidence(verdict, evidence)
+    return GateResult(
+        verdict=_remove_secrets(suite_runner.space, verdict),
+        evidence=evidence,
+        own=runs.own,
+        mutation=runs.mutation,
+    )
+
+
+def to_rejected_result(space: LocalSpace, judged: GateResult, reason: str) -> GateResult:
+    """Return `judged` as failed, because a commit hook or a reviewer rejected it for `reason`."""
+    evidence = replace(judged.evidence, rejection=reason)
+    verdict = decide_verdict(evidence)
+    assert isinstance(verdict, Verdict), "a rejection needs no further test run"  # noqa: S101
+    return replace(judged, verdict=_remove_secrets(space, verdict), evidence=evidence)
+
+
+def record_verdict(space: LocalSpace, candidate: str, verdict: Verdict) -> None:
+    """Append the `verdict` on a candidate that is already published."""
+    body = VerdictRecord(candidate=candidate, verdict=_remove_secrets(space, verdict))
+    space.append(Draft(body=body), CHECKER)
+
+
+def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
+    """Return `verdict` without the names and text that must not enter the log."""
+
+    def keep_safe(names: Iterable[str]) -> tuple[str, ...]:
+        return tuple(name for name in names if not space.scan_for_secrets(name, place="name"))
+
+    return replace(
+        verdict,
+        reason=WITHHELD_TEXT
+        if space.scan_for_secrets(verdict.reason, place="name")
+        else verdict.reason,
+        proving_tests=keep_safe(verdict.proving_tests),
+        changed_expectations=keep_safe(verdict.changed_expectations),
+        failing_tests=keep_safe(verdict.failing_tests),
+        already_failing=keep_safe(verdict.already_failing),
+        flaky_tests=keep_safe(verdict.flaky_tests),
+        caveats=keep_safe(verdict.caveats),
+        commands=keep_safe(verdict.commands),
+        edited_tests=keep_safe(verdict.edited_tests),
+        added_packages=keep_safe(verdict.added_packages),
+        stray_files=keep_safe(verdict.stray_files),
+    )
+
+
+class _GateRuns:
+    """Builds and tests the trees that the verdict on one candidate can ask for."""
+
+    def __init__(self, suite_runner: SuiteRunner, request: GateRequest) -> None:
+        self.suite_runner = suite_runner
+        self.request = request
+        self.base, self.commit = request.base, request.commit
+        self.target = request.target or request.base
+        self.repository = suite_runner.space.repository
+        environ = suite_runner.environments.base_env.environ
+        self.mixer = TreeMixer(self.repository, suite_runner.commands, request.work_paths, environ)
+        self.own: TestedTree | None = None
+        self.mutation: MutationCheck | None = None
+
+    def gather_static_evidence(self) -> Evidence:
+        change = self.mixer.summarize_change(self.base, self.commit)
+        queued = ChangeSummary()
+        if change.code and self.target != self.base:
+            queued = self.mixer.summarize_change(self.target, self.base)
+        before, after = self.mixer.get_tree(self.base), self.mixer.get_tree(self.commit)
+        return replace(
+            self.request.evidence,
+            change=change,
+            changed_path_count=len(before.list_changed_paths(after)),
+            excuses=self.suite_runner.settings.excuses,
+            added_packages=list_added_packages(self.repository, self.base, self.commit),
+            missing_setup=self._describe_missing_setup(change),
+            lacks_installer=self.suite_runner.environments.is_installer_missing(self.commit),
+            target_has_other_tests=bool(queued.harness),
+        )
+
+    def _describe_missing_setup(self, change: ChangeSummary) -> str:
+        if not self.suite_runner.commands:  # nothing runs, so nothing needs to be installed
+            return ""
+        return self.suite_runner.environments.describe_missing_setup(
+            self.commit, change.code, self.suite_runner.commands
+        )
+
+    async def add_evidence(self, request: RunRequest, evidence: Evidence) -> Evidence:
+        """Return `evidence` with the result of `request`."""
+        if request.run == "mutated":
+            self.mutation = await self._check_mutated_tests(evidence)
+            if self.mutation is None:
+                caveat = (_NO_MUTATION,) if self.suite_runner.commands else ()
+                return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, *caveat))
+            return replace(evidence, fooled_tests=self.mutation.fooled_tests)
+        if request.run == "reads":
+            reads = {name: result.reads for name, result in evidence.runs["own"].commands.items()}
+            seen = await check_change_was_seen(
+                self.suite_runner, self.commit, reads, evidence.change.code
+            )
+            caveats = (*seen.caveats, *evidence.caveats)
+            return replace(
+                evidence,
+                unseen_change=seen.review_reason,
+                was_change_loaded=seen.was_loaded,
+                caveats=caveats,
+            )
+        tested = await self._perform_run(request.run, evidence)
+        if request.run == "own":
+            self.own = tested
+            excused = _list_excused_failures(evidence)
+            skipped = list_skipped_steps(self.suite_runner, tested.suite, excused)
+            caveats = (*skipped, *evidence.caveats, *_list_caveats(tested.suite))
+            evidence = replace(evidence, caveats=caveats)
+        return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
+
+    async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:
+        if name == "probe":
+            return await self._run_candidate_tests_on_base(evidence)
+        commit = await asyncio.to_thread(self._build_commit_for_run, name)
+        if name in {"base", "target_base"}:
+            tested = await self.suite_runner.test_commit(commit, "base")
+            if tested.suite.setup_error:
+                raise WaggleError(
+                    "environment",
+                    f"the candidate was not judged, because on its base {tested.suite.setup_error}",
+                    "Fix the setup command or the network, then repeat the command.",
+                )
+            return tested
+        expected = _list_excused_failures(evidence)
+        if name in {"own", "old"} and (derived := await self._derive(commit, evidence, expected)):
+            return derived
+        tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"), expected)
+        if name == "own":
+            await require_runnable_tests(self.suite_runner, self.base, tested)
+        return tested
+
+    async def _derive(
+        self, commit: str, evidence: Evidence, expected_failures: frozenset[str]
+    ) -> TestedTree | None:
+        """Return the result of `commit` without a full run of its own, or None if it needs one."""
+        runner, base = self.suite_runner, evidence.runs["base"]
+        if not (
+            self.request.may_derive and evidence.change.code and selection.can_select_tests(base)
+        ):
+            return None
+        full_commit = await asyncio.to_thread(self._build_commit_for_run, "target")
+        before, tree = self.mixer.get_tree(full_commit), self.mixer.get_tree(commit)
+        files = await asyncio.to_thread(selection.find_affected_test_files, before, tree)
+        is_selected = selection.build_file_matcher(files, before.paths | tree.paths)
+        names = (name for result in base.commands.values() for name in result.results.outcomes)
+        if not files or None in map(is_selected, names) or runner.find_cached_result(commit):
+            return None
+        selected = TestedTree(SuiteRun())
+        if kept := sorted(files & tree.paths):
+            selected = await runner.run_tests_with_modified_files(commit, "selected", None, kept)
+        if not selection.is_clean_run(selected.suite, expected_failures):
+            return None  # these tests may depend on others, or be flaky
+        purpose = "old" if self.target == self.base else "target"
+        full = await runner.test_commit(full_commit, purpose, expected_failures)
+        suite = selection.derive_suite_run(
+            base, full.suite, selected.suite, is_selected, expected_failures
+        )
+        if suite is None:
+            return None
+        test_runs = (
+            replace(
+                test_run,
+                ended=replace(test_run.ended, exit=suite.commands[test_run.command].exit),
+                results=test_run.results and suite.commands[test_run.command].results,
+            )
+            for test_run in full.test_runs
+        )
+        return TestedTree(suite, tuple(test_runs))
+
+    def _build_commit_for_run(self, name: RunName) -> str:
+        harness, work = {
+            "base": (self.base, self.base),
+            "own": (self.commit, self.commit),
+            "old": (self.base, self.commit),
+            "target": (self.target, self.commit),
+            "target_base": (self.target, self.target),
+            "target_start": (self.target, self.base),
+        }[name]
+        return (
+            work if harness == work else self.mixer.build_mixed_commit(harness=harness, work=work)
+        )
+
+    async def _run_candidate_tests_on_base(self, evidence: Evidence) -> TestedTree:
+        runner, change = self.suite_runner, evidence.change
+        probe = await asyncio.to_thread(self.mixer.build_tests_only_commit, self.base, self.commit)
+        changed = {*change.test_files, *change.opened_tests} & self.mixer.get_tree(probe).paths
+        files = selection.select_test_files(evidence.runs["own"], sorted(changed))
+        tested = await runner.run_tests_with_modified_files(probe, "probe", None, files)
+        if files and not tested.suite.count_tests():  # the runner objects, or they have no tests
+            tested, files = await runner.run_tests_with_modified_files(probe, "probe"), ()
+        base = evidence.runs["base"]
+        expected = Expectation(failures=base.failing - base.passed_alone, has_load_errors=True)
+        return await runner.drop_flaky_failures(probe, tested, expected, files)
+
+    async def _check_mutated_tests(self, evidence: Evidence) -> MutationCheck | None:
+        """Run some of the base's tests with wrong expected values; None if none has one."""
+        change, base = evidence.change, evidence.runs["base"]
+        if not any(posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in change.code):
+            return MutationCheck()  # data and version numbers cannot reach into the tests
+        mutated = await asyncio.to_thread(
+            mutation_check.mutate_base_tests,
+            self.repository,
+            self.base,
+            {name: run.results for name, run in base.commands.items()},
+            self.suite_runner.space.runtime.entropy(32),
+            change.code,
+            change.opened_tests,  # their new expectation may equal the mutated one
+        )
+        unmutated = evidence.runs.get("old") or evidence.runs["own"]
+        if not mutated.files or unmutated.setup_error:
+            return None
+        old = await asyncio.to_thread(self._build_commit_for_run, "old")
+        files = selection.select_test_files(base, mutated.files)
+        test_runs = await self._run_mutated(old, mutated, files)
+        if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
+            base_runs = await self._run_mutated(self.base, mutated, files)
+            for base_run, test_run in zip(base_runs, test_runs, strict=True):
+                passed = mutation_check.list_fooled_tests(mutated, base_run, test_run)
+                # A change of behavior may yield the wrong value, but then fails with the right one.
+                result = unmutated.commands[test_run.command]
+                if fooled := [
+                    name for name in passed if not result.exit or name in unmutated.passing
+                ]:
+                    message = (
+                        f"invalid run: {fooled[0]} passes although its expected value is wrong"
+                    )
+                    append_log_message(test_run, message)
+                    return MutationCheck(fooled_tests=tuple(fooled), test_run=test_run)
+        return MutationCheck(test_run=test_runs[0])
+
+    async def _run_mutated(
+        self, commit: str, mutated: MutatedTests, files: Sequence[str]
+    ) -> tuple[TestRun, ...]:
+        run_tests = self.suite_runner.run_tests_with_modified_files
+        tested = await run_tests(commit, "mutated", mutated.files, files)
+        if files and not mutated.did_any_run(tested.suite.outcomes):
+            tested = await run_tests(commit, "mutated", mutated.files)
+        return tested.test_runs
+
+
+async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: TestedTree) -> None:
+    """Raise `environment` if what blocks a candidate's tests now blocks those of `base` too.
+
+    Otherwise a shell without the project's tools would fail the candidate permanently.
+    """
+
+    def find_blockers(test_runs: Iterable[TestRun]) -> dict[str, Blocker]:
+        test_env = suite_runner.environments.base_env
+        failed = (test_run for test_run in test_runs if test_run.ended.exit)
+        blockers = {test_run.command: find_run_blocker(test_env, test_run) for test_run in failed}
+        return {
+            command: blocker
+            for command, blocker in blockers.items()
+            # Tests that only fail to load on the base as well are the repository's problem.
+            if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure)
+        }
+
+    if tested.suite.setup_error or not (blocked := find_blockers(tested.test_runs)):
+        return
+    again = await suite_runner.run_tests_with_modified_files(base, "base")
+    excuses = suite_runner.settings.excuses
+    if all(map(excuses.is_listed, again.suite.failing)):
+        return
+    for command, blocker in find_blockers(again.test_runs).items():
+        if command in blocked:
+            raise WaggleError(
+                "environment",
+                "the candidate was not judged, because the tests cannot run here: "
+                f"{blocker.message}",
+                blocker.next_step,
+            )
+
+
+def _list_excused_failures(evidence: Evidence) -> frozenset[str]:
+    """Return the failures that do not count against the candidate."""
+    base = evidence.runs["base"]
+    required = (base.commands[name] for name in evidence.required_commands if name in base.commands)
+    return find_expected_failures(base, evidence.excuses).difference(
+        *(result.results.failing for result in required)
+    )
+
+
+def _list_caveats(run: SuiteRun) -> list[str]:
+    return [
+        sentence
+        for command, result in run.commands.items()
+        for sentence in list_missing_protections(command, result.reporting_mode, result.results)
+    ]

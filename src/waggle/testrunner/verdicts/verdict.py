@@ -1,0 +1,506 @@
+"""The verdict on a candidate, as one pure function of what is known about it.
+
+`decide_verdict` either returns the verdict or asks for one more test run. `gate.py` performs that
+run and calls it again, so only the runs that can change the verdict are ever paid for.
+docs/concepts/verdicts.md has the rules as a table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.ranking.verdicts import (
+    NAME_CHARS_MAX,
+    NAMES_MAX,
+    NO_PROOF_REASON,
+    REASON_CHARS_MAX,
+    Verdict,
+    VerdictKind,
+)
+from waggle.testrunner.changes.stray_files import StrayKind, list_leftovers
+from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.ecosystems.inspection.runners import (
+    has_reported_tests_in_file,
+    is_named_like_test,
+    is_static_check,
+)
+from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.suites.suite_run import (
+    SuiteRun,
+    explain_invalid_run,
+    find_broken_or_missing_tests,
+    find_excusable_failures,
+    find_fixed_tests,
+    find_new_failures,
+    format_command_as_test_name,
+)
+from waggle.testrunner.verdicts.unrun_tests import list_unrun_edits
+from waggle.utils.text import format_count, format_test_names
+from waggle.worktree.commits import format_paths, to_display_path
+
+RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
+"""Which code runs with which tests:
+
+base           the start commit as it is
+own            the candidate as it is
+old            the candidate's code with the start commit's tests
+target         the candidate's code with the target branch's tests
+target_base    the target branch as it is
+target_start   the start commit's code with the target branch's tests
+probe          the start commit's code with the candidate's tests
+"""
+OPENED_BY_TASK = "--work"
+NAMES_IN_REASON = 3
+
+
+class Evidence(Struct, frozen=True, kw_only=True):
+    """Everything that is known about a candidate so far."""
+
+    change: ChangeSummary = ChangeSummary()
+    question: str = ""
+    """The question that its agent asked."""
+    unfinished: str = ""
+    """Why its agent did not finish."""
+    rejection: str = ""
+    """Why something other than the visible tests rejects it: a hook, a reviewer, hidden tests."""
+    added_packages: tuple[str, ...] = ()
+    changed_path_count: int = 0
+    stray_files: Mapping[str, StrayKind] = {}
+    may_want_script: bool = False
+    """Whether the task may ask for what looks like a scratch script."""
+    missing_setup: str = ""
+    """A sentence that names the changed dependencies that nothing installed."""
+    lacks_installer: bool = False
+    """Whether that is because this machine lacks the program that installs them."""
+    repeats_unfinished: bool = False
+    """Whether it is exactly what an earlier agent left when it did not finish."""
+    test_count_change_before_rebase: int | None = None
+    """How many tests the candidate added that this one is a rebase of."""
+    required_commands: tuple[str, ...] = ()
+    """Commands that must succeed even if they fail on the start commit: the task's own tests."""
+    excuses: Excuses = Excuses()
+    uncounted_commands: tuple[str, ...] = ()
+    """Commands that do not run on the branch, so their tests are not part of its test count."""
+    target_has_other_tests: bool = False
+    """Whether earlier candidates changed the tests between the target and the start commit."""
+    runs: Mapping[RunName, SuiteRun] = {}
+    fooled_tests: tuple[str, ...] | None = None
+    """Tests that still pass after their expected values were made wrong; None if not run yet."""
+    unseen_change: str | None = None
+    """Why the tests did not see the change, or "" if nothing shows that; None if not known yet."""
+    was_change_loaded: bool = False
+    """Whether other tests than those of its package loaded it."""
+    missing_check: str = ""
+    """Which of the task's tests cannot run on this device."""
+    caveats: tuple[str, ...] = ()
+
+
+class RunRequest(Struct, frozen=True):
+    """The test run, or the check, that is needed before a verdict can be given."""
+
+    run: RunName | Literal["mutated", "reads"]
+
+
+class _RunNeededError(Exception):
+    def __init__(self, request: RunRequest) -> None:
+        self.request = request
+
+
+def decide_verdict(evidence: Evidence) -> Verdict | RunRequest:
+    """Return the verdict that follows from `evidence`, or the run that it still depends on."""
+    try:
+        verdict = _apply_rules(evidence)
+    except _RunNeededError as needed:
+        return needed.request
+    return _add_common_evidence(verdict, evidence)
+
+
+def _apply_rules(evidence: Evidence) -> Verdict:
+    """Return the verdict of the first rule that matches."""
+    rules = (
+        _check_possible_leader,
+        _judge_agent_outcome,
+        _judge_setup,
+        _judge_candidate_test_run,
+        _fail_if_rejected,
+        _fail_if_only_stray_files,
+        _check_fooled_tests,
+        _flag_unseen_change,
+        _flag_missing_check,
+        _judge_old_harness_run,
+        _check_silenced_failures,
+        _check_weakened_tests,
+        _flag_tests_shadowed_by_rebase,
+        _flag_changed_runner_settings,
+        _flag_edits_of_tests_that_did_not_run,
+        _flag_disarmed_target_tests,
+        _flag_outdated_dependencies,
+        _flag_scratch_files,
+        _judge_whether_tests_prove_change,
+        _flag_repeated_unfinished_work,
+    )
+    for rule in rules:
+        if verdict := rule(evidence):
+            return verdict
+    if evidence.change.code:
+        return _make_verdict("unverified", _explain_missing_proof(evidence))
+    if evidence.change.harness or evidence.change.opened_tests:
+        return _make_verdict("no_code_change", "only tests or settings changed")
+    return _make_verdict("no_code_change", "only comments, docs or settings changed")
+
+
+def _get_run(evidence: Evidence, name: RunName) -> SuiteRun:
+    run = evidence.runs.get(name)
+    if run is None:
+        raise _RunNeededError(RunRequest(name))
+    return run
+
+
+def _select_old_harness_run_name(evidence: Evidence) -> RunName:
+    """Return the run that has the candidate's work and the start commit's harness."""
+    if not evidence.change.code and not evidence.change.opened_tests:
+        return "base"
+    return "old" if evidence.change.harness else "own"
+
+
+# --- failure -------------------------------------------------------------------------------------
+
+
+def _check_possible_leader(evidence: Evidence) -> Verdict | None:
+    """Check code that passes the base's tests, because it may lead a race whatever its verdict."""
+    old = evidence.runs.get("old")
+    return _check_fooled_tests(evidence) if old and not (old.failing or old.setup_error) else None
+
+
+def _judge_agent_outcome(evidence: Evidence) -> Verdict | None:
+    """Judge an agent that did not finish without a test run, but report what a race saw it fix."""
+    if evidence.question:
+        return _make_verdict("needs_input", evidence.question)
+    if not evidence.unfinished:
+        return None
+    base, old = evidence.runs.get("base"), evidence.runs.get("old")
+    fixed = find_fixed_tests(base, old) if base and old and not old.failing else ()
+    return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
+
+
+def _judge_setup(evidence: Evidence) -> Verdict | None:
+    _, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    if own.setup_advice:  # a candidate can print anything, so this must not stop the worker
+        cause = own.setup_error.partition(":\n")[0]
+        return _make_untested_verdict(f"was not tested: {cause}. {own.setup_advice}")
+    return _make_verdict("failed", own.setup_error) if own.setup_error else None
+
+
+def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    for result in own.commands.values():
+        if result.results.refusal:
+            return _make_verdict("failed", result.results.refusal)
+    if failures := _list_own_failures(evidence, base, own):
+        timed_out = [command for command, result in own.commands.items() if result.timed_out]
+        reason = (
+            f"{format_command_as_test_name(timed_out[0])} timed out"
+            if timed_out
+            else format_failing(failures)
+        )
+        reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
+        if evidence.missing_setup and evidence.lacks_installer:
+            return _make_untested_verdict(f"could not be tested here: {reason}")
+        is_shared = not evidence.required_commands and failures <= base.failing - base.passed_alone
+        return replace(
+            _make_verdict("failed", f"{reason}, as without the change" if is_shared else reason),
+            failing_tests=_limit_names(failures),
+            broken_tests=_limit_names(failures & base.passing),
+            shares_target_failure=is_shared,
+        )
+    if problem := explain_invalid_run(base, own):
+        return _make_verdict("failed", problem)
+    return None
+
+
+def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> frozenset[str]:
+    failures = set(find_new_failures(base, own, evidence.excuses))
+    for command in evidence.required_commands:
+        result = own.commands.get(command)
+        if result is not None and result.exit:
+            failures.update(result.results.failing or [format_command_as_test_name(command)])
+    return frozenset(failures)
+
+
+def _fail_if_rejected(evidence: Evidence) -> Verdict | None:
+    return _make_verdict("failed", evidence.rejection) if evidence.rejection else None
+
+
+def _fail_if_only_stray_files(evidence: Evidence) -> Verdict | None:
+    leftovers = list_leftovers(evidence.stray_files)
+    if not leftovers or len(leftovers) < evidence.changed_path_count:
+        return None
+    if evidence.may_want_script and "scratch" in evidence.stray_files.values():
+        return None  # it needs review instead
+    if find_fixed_tests(_get_run(evidence, "base"), _get_run(evidence, "own")):
+        return None  # the tests need them, whatever their names suggest
+    return _make_verdict(
+        "failed", f"adds only stray files: {format_paths(leftovers, NAMES_IN_REASON)}"
+    )
+
+
+def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
+    if not evidence.change.code:
+        return None
+    if "old" not in evidence.runs:  # a test is fooled only if it passes with both values
+        _get_run(evidence, _select_old_harness_run_name(evidence))
+    if evidence.fooled_tests is None:
+        raise _RunNeededError(RunRequest("mutated"))
+    if not evidence.fooled_tests:
+        return None
+    names = _format_names(evidence.fooled_tests)
+    verdict = _make_verdict(
+        "failed", f"the code fools the tests: {names} passed with a wrong value"
+    )
+    return replace(verdict, failing_tests=_limit_names(evidence.fooled_tests))
+
+
+# --- review --------------------------------------------------------------------------------------
+
+
+def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
+    name = _select_old_harness_run_name(evidence)
+    if name != "base" and (lost := _list_lost_tests(evidence, _get_run(evidence, name))):
+        return replace(
+            _make_needs_review_verdict(f"changes expected behaviour: {_format_names(lost)}", lost),
+            broken_tests=_limit_names(lost & _get_run(evidence, name).failing),
+        )
+    return None
+
+
+def _list_lost_tests(evidence: Evidence, old: SuiteRun) -> frozenset[str]:
+    lost = find_broken_or_missing_tests(_get_run(evidence, "base"), old)
+    # The task allows edits to the opened test files, so tests may vanish from them.
+    return lost & old.failing if evidence.change.opened_tests and not old.setup_error else lost
+
+
+def _check_silenced_failures(evidence: Evidence) -> Verdict | None:
+    if not evidence.change.harness:
+        return None
+    name, own = _select_old_harness_run_name(evidence), _get_run(evidence, "own")
+    if silenced := _get_run(evidence, name).failing - own.failing:
+        return _make_needs_review_verdict(
+            f"silences a failing test: {_format_names(silenced)}", silenced
+        )
+    return None
+
+
+def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
+    change, own = evidence.change, _get_run(evidence, "own")
+    before = _get_run(
+        evidence, _select_old_harness_run_name(evidence) if change.opened_tests else "base"
+    )
+    removed = before.passing - own.outcomes.keys()
+    skipped = own.not_run & (before.outcomes.keys() - before.not_run)
+    if removed and len(own.not_run) > len(before.not_run):  # renamed and skipped in one step
+        skipped |= own.not_run - before.not_run
+    if skipped:
+        return _make_needs_review_verdict(f"weakens tests: skips {_format_names(skipped)}", skipped)
+    missing = before.count_tests() - own.count_tests()
+    if missing > 0:
+        names = f": {_format_names(removed)}" if removed else ""
+        return _make_needs_review_verdict(
+            f"weakens tests: removes {format_count(missing, 'test')}{names}", removed
+        )
+    if change.lost_assertions > 0:
+        amount, files = format_count(change.lost_assertions, "assertion"), change.edited_tests
+        return _make_needs_review_verdict(
+            f"weakens tests: removes {amount} from {_format_names(files)}"
+        )
+    return None
+
+
+def _flag_tests_shadowed_by_rebase(evidence: Evidence) -> Verdict | None:
+    """Catch a rebase whose test shadows one of the same name that was merged meanwhile."""
+    promised, uncounted = evidence.test_count_change_before_rebase, evidence.uncounted_commands
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    missing = (promised or 0) - own.count_tests(uncounted) + base.count_tests(uncounted)
+    if promised is not None and missing > 0:
+        amount = format_count(missing, "test")
+        return _make_needs_review_verdict(f"weakens tests: the rebase loses or shadows {amount}")
+    return None
+
+
+def _flag_changed_runner_settings(evidence: Evidence) -> Verdict | None:
+    if settings := evidence.change.runner_settings:
+        return _make_needs_review_verdict(f"changes how the tests run: {_format_names(settings)}")
+    return None
+
+
+def _flag_edits_of_tests_that_did_not_run(evidence: Evidence) -> Verdict | None:
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    if unrun := list_unrun_edits(evidence.change, base, own):
+        return _make_needs_review_verdict(
+            f"edits tests that were not seen to run: {_format_names(unrun)}"
+        )
+    return None
+
+
+def _flag_disarmed_target_tests(evidence: Evidence) -> Verdict | None:
+    """Catch a bug whose test an earlier, unreviewed candidate has disarmed."""
+    if not evidence.change.code or not evidence.target_has_other_tests:
+        return None
+    baseline = _get_run(evidence, "target_base")
+    lost = find_broken_or_missing_tests(baseline, _get_run(evidence, "target"))
+    if lost:
+        lost -= find_broken_or_missing_tests(baseline, _get_run(evidence, "target_start"))
+    if evidence.change.opened_tests:
+        lost &= _get_run(evidence, "target").failing
+    if lost:
+        reason = f"changes expected behaviour: the target's version of {_format_names(lost)}"
+        return _make_needs_review_verdict(reason, lost)
+    return None
+
+
+def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
+    if evidence.missing_setup:
+        return _make_needs_review_verdict(
+            f"was tested with the old dependencies. {evidence.missing_setup}"
+        )
+    return None
+
+
+def _flag_scratch_files(evidence: Evidence) -> Verdict | None:
+    if paths := [path for path, kind in evidence.stray_files.items() if kind == "scratch"]:
+        return _make_needs_review_verdict(
+            f"adds what looks like backups or scratch files: {format_paths(paths, NAMES_IN_REASON)}"
+        )
+    return None
+
+
+def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
+    if not evidence.change.code:
+        return None
+    if evidence.unseen_change is None:
+        raise _RunNeededError(RunRequest("reads"))
+    if evidence.unseen_change and evidence.was_change_loaded:
+        return _make_needs_review_verdict(evidence.unseen_change)
+    return _make_untested_verdict(evidence.unseen_change) if evidence.unseen_change else None
+
+
+def _flag_missing_check(evidence: Evidence) -> Verdict | None:
+    return _make_untested_verdict(evidence.missing_check) if evidence.missing_check else None
+
+
+def _flag_repeated_unfinished_work(evidence: Evidence) -> Verdict | None:
+    if evidence.repeats_unfinished:
+        return _make_needs_review_verdict("is the unfinished work of an earlier attempt, unchanged")
+    return None
+
+
+def _make_untested_verdict(reason: str) -> Verdict:
+    return replace(_make_verdict("needs_review", reason), is_untested=True)
+
+
+def _make_needs_review_verdict(reason: str, tests: Iterable[str] = ()) -> Verdict:
+    verdict = _make_verdict("needs_review", reason)
+    return replace(verdict, changed_expectations=_limit_names(tests))
+
+
+# --- proof ---------------------------------------------------------------------------------------
+
+
+def _judge_whether_tests_prove_change(evidence: Evidence) -> Verdict | None:
+    change = evidence.change
+    if not change.code:
+        return None
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    without, proving = base, find_fixed_tests(base, own)
+    if not proving and (change.test_files or change.opened_tests):
+        without = _get_run(evidence, "probe")
+        proving = _list_tests_that_fail_in_probe(base, own, without)
+    if not proving:
+        return None
+    if executed := proving & (without.failing - without.unloaded):
+        proving = executed
+        verb = "passes" if len(proving) == 1 else "pass"
+        reason = f"{_format_names(proving)} {verb} only with this change"
+    else:
+        verb = "does" if len(proving) == 1 else "do"
+        reason = f"{_format_names(proving)} {verb} not build without this change"
+    verdict = _make_verdict("verified", reason)
+    return replace(verdict, proving_tests=_limit_names(proving), proves_only_build=not executed)
+
+
+def _list_tests_that_fail_in_probe(
+    base: SuiteRun, own: SuiteRun, probe: SuiteRun
+) -> frozenset[str]:
+    """Return the tests that pass in `own`, and fail or do not build in `probe`."""
+    # That new tests do not type-check against the old code says nothing about its behavior.
+    static_checks = {
+        format_command_as_test_name(item) for item in own.commands if is_static_check(item)
+    }
+    failing = probe.failing - static_checks
+    proving = find_fixed_tests(probe, own) & own.outcomes.keys() & failing
+    if failing:  # new tests that are missing did not build
+        proving |= own.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
+    return proving
+
+
+# --- wording -------------------------------------------------------------------------------------
+
+
+def _explain_missing_proof(evidence: Evidence) -> str:
+    """Say why no test proves a change, naming its test files that do not seem to have run."""
+    names = "\n".join(_get_run(evidence, "own").outcomes)
+    not_run = [
+        path
+        for path in evidence.change.test_files
+        if is_named_like_test(path) and not has_reported_tests_in_file(path, names)
+    ]
+    if not not_run:
+        return NO_PROOF_REASON
+    return f"{NO_PROOF_REASON}; the test command reported no tests from {_format_names(not_run)}"
+
+
+def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
+    change = evidence.change
+    verdict = replace(
+        verdict,
+        edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
+        added_packages=_limit_names(evidence.added_packages, sort=False),
+        stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
+        caveats=() if verdict.kind == "failed" else _limit_names(evidence.caveats, sort=False),
+        flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
+    )
+    base, own = evidence.runs.get("base"), evidence.runs.get("own")
+    if base is None or own is None or own.setup_error:
+        return verdict
+    uncounted = evidence.uncounted_commands
+    already_failing = (own.failing & find_excusable_failures(base, evidence.excuses)) - set(
+        verdict.failing_tests
+    )
+    return replace(
+        verdict,
+        already_failing=_limit_names(already_failing),
+        commands=_limit_names(own.commands, sort=False),
+        test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
+        approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
+    )
+
+
+def _make_verdict(kind: VerdictKind, reason: str) -> Verdict:
+    return Verdict(kind=kind, reason=reason[:REASON_CHARS_MAX])
+
+
+def _limit_names(names: Iterable[str], *, sort: bool = True) -> tuple[str, ...]:
+    ordered = sorted(names) if sort else list(names)
+    return tuple(name[:NAME_CHARS_MAX] for name in ordered[:NAMES_MAX])
+
+
+def _format_names(names: Collection[str]) -> str:
+    return format_test_names(sorted(names), NAMES_IN_REASON)
+
+
+def format_failing(names: Collection[str]) -> str:
+    """Return a sentence that lists the failing tests, as far as their runner names them."""
+    return f"{_format_names(names) or 'the tests'} fail{'s' * (len(names) == 1)}"
