@@ -87,6 +87,10 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """The names, or globs of names, of the tests and commands that may fail on the target."""
     placeholder_tests: bool = False
     """Whether the tests may pass without reading any source file."""
+    env: dict[str, str] = {}
+    """The variables that the setup, the tests, the agents and the application get."""
+    skipped: dict[str, Line] = {}
+    """The reason for each step or job of CI that waggle leaves out on purpose."""
     review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
     """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
     agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
@@ -285,7 +289,8 @@ def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping
     for key in path:
         if (table := table.get(key)) is None:
             return ""
-    if isinstance(table, dict) and (misplaced := table.keys() & WorkPolicy.__struct_fields__):
+    top_level = {*WorkPolicy.__struct_fields__} - {*kind.__struct_fields__}
+    if isinstance(table, dict) and (misplaced := table.keys() & top_level):
         return f"{min(misplaced)} must come before any [table]"
     try:
         msgspec.convert(table, kind)
