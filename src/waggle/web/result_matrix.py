@@ -10,7 +10,7 @@ from itertools import groupby
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.testrunner.runs.results import TestOutcome
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 
 TESTS_MAX = 200
 """With more tests than this, only those that distinguish candidates are shown."""

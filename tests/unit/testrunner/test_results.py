@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import (
     TestComparison,
-    TestOutcome,
     TestResults,
     build_results,
     compare_results,

@@ -6,7 +6,8 @@ import pytest
 
 from waggle.testrunner.changes.checkout import TreeEntry
 from waggle.testrunner.changes.file_tree import FileTree
-from waggle.testrunner.runs.results import TestOutcome, build_results
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
+from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.selection import (
     build_file_matcher,
     derive_suite_run,

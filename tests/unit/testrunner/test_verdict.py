@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.changes.stray_files import may_ask_for_script
 from waggle.testrunner.changes.summary import ChangeSummary
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.reads import FileReads
-from waggle.testrunner.runs.results import TestOutcome, TestResults, build_results
+from waggle.testrunner.runs.results import TestResults, build_results
 from waggle.testrunner.suites.suite_run import (
     CommandResult,
     SuiteRun,

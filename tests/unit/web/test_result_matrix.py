@@ -7,7 +7,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.testrunner.runs.results import TestOutcome
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.web import result_matrix
 from waggle.web.result_matrix import TESTS_MAX, WIDTH, Column, CommandOutcomes
 

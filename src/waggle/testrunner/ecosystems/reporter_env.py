@@ -8,16 +8,18 @@ import re
 import shutil
 import stat
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Literal
 
 from msgspec import Struct
 
-from waggle.testrunner.runs.results import TestOutcome
 from waggle.utils.files import read_file, write_file
 from waggle.utils.parsing import (
     InputLimitError,
     read_limited,
 )
 
+TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
+"""The outcome of a test. The prefix x marks a test that is expected to fail."""
 REPORT_BYTES_MAX = 64 * 1024 * 1024
 """The maximum size of one report."""
 REPORT_LINES_MAX = 2_000_000

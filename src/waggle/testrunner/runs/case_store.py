@@ -12,7 +12,8 @@ import msgspec
 from msgspec import Struct, field
 
 from waggle.space import LocalSpace
-from waggle.testrunner.runs.results import TestOutcome, TestResults
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
+from waggle.testrunner.runs.results import TestResults
 from waggle.utils.files import read_cache_file, write_cache_file
 
 CHANGED_OUTCOMES_MAX = 5000

@@ -8,12 +8,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from typing import Literal
 
 from msgspec import Struct, field, structs
 
-TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
-"""The outcome of a test. The prefix x marks a test that is expected to fail."""
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
+
 NAME_CHARS_MAX = 200
 WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 PASSING = frozenset({"passed", "xpassed"})

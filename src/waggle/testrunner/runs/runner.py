@@ -28,7 +28,7 @@ from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.checkout import TestCommit
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, read_report_file
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, TestOutcome, read_report_file
 from waggle.testrunner.runs import command_paths, reporting, shared_ports
 from waggle.testrunner.runs.build_cache import BuildCache
 from waggle.testrunner.runs.environment_errors import find_blocker
@@ -36,7 +36,7 @@ from waggle.testrunner.runs.output_parser import TestOutput, parse_summary
 from waggle.testrunner.runs.read_observer import ReadObserver
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import ReportingMode
-from waggle.testrunner.runs.results import TestOutcome, TestResults
+from waggle.testrunner.runs.results import TestResults
 from waggle.utils.files import remove_if_present
 from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines

@@ -13,7 +13,8 @@ from collections.abc import Set as AbstractSet
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.testrunner.runs.results import PASSING, TestOutcome, build_results
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
+from waggle.testrunner.runs.results import PASSING, build_results
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SELECTED_RERUNS_MAX = 5

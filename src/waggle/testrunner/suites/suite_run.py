@@ -7,10 +7,11 @@ from functools import cached_property
 
 from msgspec import Struct
 
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs import results
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import WITH_CANARIES, ReportingMode
-from waggle.testrunner.runs.results import PASSING, TestOutcome, TestResults
+from waggle.testrunner.runs.results import PASSING, TestResults
 from waggle.testrunner.runs.settings import Excuses
 
 _NOT_RUN = frozenset({"skipped", "xfailed"})

@@ -11,9 +11,8 @@ from hypothesis import strategies as st
 from tests.support.testrunner.toolchains import make_reporter_env, write_files
 
 from waggle.testrunner.ecosystems.python import PYTHON
-from waggle.testrunner.ecosystems.reporter_env import ReportedTest
+from waggle.testrunner.ecosystems.reporter_env import ReportedTest, TestOutcome
 from waggle.testrunner.runs.reporting import junit
-from waggle.testrunner.runs.results import TestOutcome
 
 JUNIT = """\
 <?xml version="1.0" encoding="iso-8859-1"?>

@@ -37,12 +37,13 @@ from waggle.testrunner.ecosystems.reporter_env import (
     STARTED_FILE,
     ReportedTest,
     ReporterEnv,
+    TestOutcome,
     iterate_report_lines,
     read_report_file,
     require_count_within,
 )
 from waggle.testrunner.runs.reporting import junit
-from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestOutcome, TestResults, build_results
+from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults, build_results
 from waggle.utils.parsing import InputLimitError, decode_json
 from waggle.worktree.run_dirs import Worktree
 

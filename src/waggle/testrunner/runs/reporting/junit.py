@@ -23,11 +23,11 @@ from waggle.testrunner.ecosystems.reporter_env import (
     REPORTED_TESTS_MAX,
     ReportedTest,
     ReporterEnv,
+    TestOutcome,
     read_report_file,
     require_count_within,
 )
 from waggle.testrunner.runs.reporting import tap
-from waggle.testrunner.runs.results import TestOutcome
 from waggle.utils.files import write_file
 from waggle.utils.globs import filter_matching_paths
 from waggle.utils.parsing import (

@@ -16,10 +16,10 @@ from waggle.testrunner.ecosystems.reporter_env import (
     MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
     ReportedTest,
+    TestOutcome,
     iterate_report_lines,
     require_count_within,
 )
-from waggle.testrunner.runs.results import TestOutcome
 from waggle.utils.parsing import (
     NESTING_MAX,
 )
