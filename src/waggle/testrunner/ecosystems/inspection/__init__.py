@@ -13,5 +13,6 @@ settings            parses and compares those files
 runners             which test command a test file belongs to
 checks              which test runner, type checker or linter a command line runs
 tasks               the commands behind package scripts, make targets, tox and nox
+shell               splits a shell script into simple commands
 makefiles, package_scripts    the targets and scripts that a command can reach
 """
