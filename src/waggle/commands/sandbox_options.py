@@ -77,6 +77,8 @@ class SandboxOptions(Struct, frozen=True, kw_only=True):
     writable: tuple[str, ...] = ()
     readable: tuple[str, ...] = ()
     variables: tuple[str, ...] = ()
+    env: dict[str, str] = {}
+    """The project's `[env]` table."""
     ports: tuple[int, ...] = ()
     hidden: tuple[str, ...] = ()
     choice: SandboxChoice | None = None
@@ -103,6 +105,7 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
         writable=tuple(os.path.join(context.cwd, path) for path in writable),
         readable=tuple(os.path.join(context.cwd, path) for path in readable),
         variables=_resolve_passed_variables(context, options.variables),
+        env=options.env,
         ports=options.ports,
         hidden=(*_list_secret_files(context), *options.hidden),
         allowed_hosts=allow_list.resolve_allowed_hosts(

@@ -68,6 +68,7 @@ def resolve_test_config(
         settings=settings,
         agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
         ports=tuple(dict.fromkeys((*project.ports, *options.port))),
+        env=project.env,
         options=options,
         policy_commit=policy_commit,
     )
@@ -183,6 +184,7 @@ def build_environment(
             writable=options.writable,
             readable=options.readable,
             variables=options.env,
+            env=config.env,
             ports=config.ports,
             hidden=hidden,
             choice=cast("SandboxChoice | None", options.sandbox),

@@ -15,6 +15,7 @@ mounts         the mount table, and the untracked files provided to a run
 host_tools     the tools and caches that a sandbox exposes, as `catalog/tools.py` declares them
 host_settings  the settings of those tools, with credentials only for the setup command
 variables      the environment variables that a program gets
+project_variables  adds those of the project's `[env]` table, inside the sandbox
 redaction      removes credentials from the text of settings
 scrubbing      overwrites the credentials that a setup command left behind
 withheld       what a sandbox withholds, and which of it may explain a failure

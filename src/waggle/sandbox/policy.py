@@ -51,6 +51,8 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     readable: tuple[str, ...] = ()
     variables: tuple[str, ...] = ()
     """The names of environment variables that are passed even if they look like secrets."""
+    env: dict[str, str] = {}
+    """The project's `[env]` table. No backend reads it; see project_variables.py."""
     ports: tuple[int, ...] = ()
     """Local ports that test runs can also reach."""
     hidden: tuple[str, ...] = ()
@@ -69,6 +71,21 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     """The services of which each program gets its own instances."""
     supervisor: SupervisorEndpoint | None = None
     """The prepared services of one program."""
+
+    @property
+    def project_variables(self) -> dict[str, str]:
+        """The variables of `env` that no service replaces."""
+        declared = self.services.declared.values() if self.services else ()
+        return {
+            name: value
+            for name, value in self.env.items()
+            if not any(service.owns_variable(name) for service in declared)
+        }
+
+    @property
+    def env_key(self) -> tuple[str, ...]:
+        """What `env` adds to the key of a reusable environment or result; nothing if empty."""
+        return tuple(f"[env] {name}={value}" for name, value in sorted(self.env.items()))
 
     @property
     def service_ports(self) -> tuple[int, ...]:

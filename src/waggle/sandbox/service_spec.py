@@ -20,8 +20,9 @@ SqlName = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z")]
 Timeout = Annotated[float, Meta(gt=0, le=3600)]
 Stage: TypeAlias = Literal["start", "init", "run"]
 """When a service failed: before it was ready, in its `init` command, or while the program ran."""
+_POSTGRES_VARIABLES = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGPASSWORD", "PGSERVICE")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,31}")
-_VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 class Service(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -47,6 +48,10 @@ class Service(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """The port on which the project expects the service."""
         return self.port or USUAL_PORTS[self.kind or ""]
 
+    def owns_variable(self, name: str) -> bool:
+        """Return whether the variable `name` leads programs to this service."""
+        return name in self.env or (self.kind == "postgres" and name in _POSTGRES_VARIABLES)
+
     def has_variable_with(self, placeholder: str) -> bool:
         """Return whether `env` passes `placeholder`, such as {port}, on to the project."""
         return any(placeholder in value for value in self.env.values())
@@ -58,6 +63,8 @@ class TrySettings(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     run: CommandText
     port: Port
     timeout: Timeout = 120
+    env: dict[str, str | int | bool] = {}
+    """The variables that the application gets on top of `[env]`."""
 
 
 class Services(Struct, frozen=True, kw_only=True):
@@ -111,7 +118,10 @@ def _find_problem(name: str, service: Service) -> str:
         ),
         (all(map(_is_plain_path, service.files)), "write files like compose.yaml or ci/db.sh"),
         (
-            all(_VARIABLE.fullmatch(key) and "\0" not in text for key, text in service.env.items()),
+            all(
+                VARIABLE_NAME.fullmatch(key) and "\0" not in text
+                for key, text in service.env.items()
+            ),
             "env has a name or value that no environment variable can have",
         ),
     )

@@ -21,7 +21,7 @@ class Cloud(Struct, frozen=True, kw_only=True):
     """What the SDK reads in `directory`."""
 
 
-_CLOUDS = (
+CLOUDS = (
     Cloud(
         name="aws",
         variable_pattern="AWS_",
@@ -51,4 +51,4 @@ _CLOUDS = (
 def select_clouds(client: str | None, config: ClientConfig) -> list[Cloud]:
     """Return the clouds that `client` uses according to its `config`."""
     selectors = get_client(client).cloud_selectors
-    return [cloud for cloud in _CLOUDS if config.has_setting(selectors.get(cloud.name, "(?!)"))]
+    return [cloud for cloud in CLOUDS if config.has_setting(selectors.get(cloud.name, "(?!)"))]

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.client_config import references
+from waggle.agents.client_config.client_variables import can_redirect_client
 from waggle.agents.client_config.discovery import (
     DOCUMENT_BYTES_MAX,
     ProjectSettings,
@@ -29,6 +30,7 @@ from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.proxy_env import is_proxy_variable
+from waggle.sandbox.project_variables import add_variables
 from waggle.sandbox.services.run import ServiceRun
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.parsing import get_table
@@ -110,9 +112,27 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     logins.add_warnings(list(_describe_too_broad_paths(test_env, exposed_paths)))
     start = gateway.route_through_proxy(start)
     keys = (name for name in start.env if name in config.variables or is_provider_key(name))
-    return (
-        services.attach(start, keys, _list_home_files(client, visible_home)) if services else start
-    )
+    if services:
+        start = services.attach(start, keys, _list_home_files(client, visible_home))
+    return add_variables(start, argv, _select_project_variables(sandbox, logins, config, variables))
+
+
+def _select_project_variables(
+    sandbox: Sandbox, logins: LoginManager, config: ClientConfig, run_variables: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the part of `[env]` that a client gets. `run_variables`, such as PORT, stay."""
+    variables = sandbox.policy.project_variables
+    own_names = {*config.variables, *config.withheld_variables}
+    withheld = [name for name in variables if name in own_names or can_redirect_client(name)]
+    if withheld:
+        message = (
+            f"agents do not get {', '.join(withheld)} from [env] in .waggle.toml, because a "
+            "project cannot configure their client; the setup and the tests do"
+        )
+        logins.add_warnings([message])
+    return {
+        name: value for name, value in variables.items() if name not in {*withheld, *run_variables}
+    }
 
 
 def _install_settings_and_login(

@@ -32,7 +32,7 @@ from waggle.utils.model import Model
 from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id
 from waggle.workqueue.scheduling import leaderboard
-from waggle.workqueue.settings import policy
+from waggle.workqueue.settings import env_table, policy
 
 BROWSER_WARNING = "page runs in your browser, outside the sandbox, and can call your own back end"
 
@@ -188,6 +188,8 @@ async def _serve_candidate(
     event = _build_event("started", candidate, setup, f"setting up; the output goes to {log}")
     context.on_event(replace(event, log=log))
     env = await setup.environments.prepare(commit)
+    variables = env.sandbox.policy.env | env_table.format_values(setup.settings.env)
+    env = replace(env, sandbox=env.sandbox.with_policy(replace(env.sandbox.policy, env=variables)))
     await application.serve_application(env, commit, setup.settings, run_dir, announce_url)
 
 

@@ -19,6 +19,7 @@ from waggle.sandbox import landlock
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.host_tools import is_within
 from waggle.sandbox.policy import SupervisorEndpoint
+from waggle.sandbox.project_variables import build_env_argv
 from waggle.sandbox.service_spec import POSTGRES_SOCKET_DIR, Service, ServiceError, Stage
 from waggle.sandbox.services import checks, host, presets
 from waggle.sandbox.services.presets import Instance, Server
@@ -59,6 +60,8 @@ class SupervisorPlan(Struct, frozen=True, kw_only=True):
     restarts_servers: bool
     private_names: tuple[str, ...]
     """The program's variables that services do not get."""
+    env_argv: tuple[str, ...] = ()
+    """The command that gives `run`, `ready` and `init` the project's variables."""
     service_env: dict[str, str] = {}
     guard_rules: tuple[str, ...] = ()
     """The arguments of landlock.py for every command of a service, if they must be confined."""
@@ -133,6 +136,7 @@ class ServiceRun:
                 self._directory = tempfile.mkdtemp(prefix=".services-", dir=tree.tmp)
             self._resources.callback(remove_run_dir, self._directory)
             self._visible_directory = sandbox.to_sandbox_path(tree, self._directory)
+            self._variables = sandbox.policy.project_variables
             self._root = sandbox.to_sandbox_path(tree, tree.tree)
             declared, forwarded = services.declared if services else {}, dict[int, int]()
             for name, service in declared.items():
@@ -243,6 +247,7 @@ class ServiceRun:
                 report_fd=report_end.fileno(),
                 connect_fd=connect_end.fileno(),
                 published_port=self._published_port,
+                env_argv=build_env_argv(self._variables, start.env),
                 restarts_servers=self._role == "agent",
                 private_names=(INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV, *{*private_names} - {*env}),
             )

@@ -87,7 +87,9 @@ class Supervisor:
         for service in self.services:
             log = f"{service.name}-init"
             if service.init and (
-                status := self._wait(self._spawn(["sh", "-c", service.init], log))
+                status := self._wait(
+                    self._spawn([*self.plan.env_argv, "sh", "-c", service.init], log)
+                )
             ):
                 name = f"`init` of service {service.name} (`{service.init}`)"
                 ending = "was stopped" if self.is_stopping else f"exited with status {status}"
@@ -126,7 +128,7 @@ class Supervisor:
     def _start_server(self, service: SimpleNamespace) -> subprocess.Popen[bytes] | None:
         if not service.argv:  # it runs outside the sandbox
             return None
-        argv = service.argv
+        argv = service.argv if service.is_preset else [*self.plan.env_argv, *service.argv]
         if service.data_dir and os.geteuid() == 0:
             argv = [*_build_script_argv("unprivileged.py"), service.data_dir, *argv]
         server = self._spawn(argv, service.name)
@@ -155,7 +157,7 @@ class Supervisor:
         if service.ready_text not in self._read_output(service.name):
             return False
         if service.ready:
-            probe = self._spawn(["sh", "-c", service.ready], service.name)
+            probe = self._spawn([*self.plan.env_argv, "sh", "-c", service.ready], service.name)
             try:
                 return probe.wait(service.timeout_s) == 0
             except subprocess.TimeoutExpired:

@@ -22,6 +22,7 @@ from waggle.sandbox import ignored_files, mounts, process, scrubbing
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.process import ProcessEnd
+from waggle.sandbox.project_variables import add_variables
 from waggle.sandbox.services.run import ServiceRun
 from waggle.sandbox.withheld import find_suspects, find_suspects_in_project, format_withheld
 from waggle.state.tasks import WorkPaths
@@ -415,6 +416,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     extra_env: Mapping[str, str] | None = None,
     wrapper: Sequence[str] = (),
     services: ServiceRun | None = None,
+    has_project_variables: bool = True,
 ) -> ProcessEnd:
     """Run `command` in a checkout until it exits or times out, with `extra_env` added.
 
@@ -437,6 +439,8 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
             tree, (*wrapper, *argv), variables, network=bool(gateway), exposed_paths=hidden_mounts
         )
         launch = services.attach(gateway.route_through_proxy(launch) if gateway else launch)
+        if has_project_variables:
+            launch = add_variables(launch, argv, sandbox.policy.project_variables)
         started = await process.start_program(launch, b"", log, process_file)
         process_end = await process.wait_for_process(started, limit_s, process_file, log)
         process.remove_pid_file(process_file)

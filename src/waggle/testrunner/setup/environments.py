@@ -122,7 +122,7 @@ class _FinishedSetup(Struct, frozen=True, kw_only=True):
     directory: str
     commit: str
     sandbox: str
-    """The kind of sandbox that it ran in. Other kinds cannot use its files."""
+    """The kind of sandbox that it ran in, with its `[env]`. Others cannot use its files."""
 
 
 class _SharedSetupState:
@@ -156,7 +156,8 @@ class EnvironmentCache:
         self._log_dir = log_dir
         self._notify = notify
         self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
-        self._sandbox = f"{base_env.sandbox.name}-{base_env.sandbox.supports_overlays}"
+        sandbox_kind = f"{base_env.sandbox.name}-{base_env.sandbox.supports_overlays}"
+        self._sandbox = "\0".join((sandbox_kind, *base_env.sandbox.policy.env_key))
         self._shared_states = weakref.WeakValueDictionary[str, _SharedSetupState]()
 
     def compute_key(self, commit: str) -> str:

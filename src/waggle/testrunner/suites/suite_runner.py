@@ -85,6 +85,7 @@ class SuiteRunner:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
         tree = commits.get_tree_id(self.space.repository, commit)
         parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
+        parts += self.environments.base_env.sandbox.policy.env_key
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
     def find_cached_result(self, commit: str) -> TestedTree | None:

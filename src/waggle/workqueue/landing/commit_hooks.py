@@ -217,6 +217,7 @@ async def _run_hooks(
         HOOKS_TIMEOUT_S,
         hidden_mounts=visible_paths,
         extra_env=variables,
+        has_project_variables=False,  # HUSKY=0, as CI sets it, would turn the user's hooks off
     )
     changes = await asyncio.to_thread(commits.list_file_changes, repository, base, commit)
     return _interpret_hook_run(

@@ -2,6 +2,7 @@
 
 policy          the project's settings in .waggle.toml
 forge_settings  its [forge] table
+env_table       its [env] table
 test_config     the test environment as one value, and its options
 git_policy      signing and sign-off
 ci_files        the files that configure a team's CI

@@ -27,6 +27,7 @@ from waggle.state.task_entries import Line
 from waggle.utils.files import decode_text
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.utils.parsing import (
+    get_table,
     parse_toml,
     prepare_decoder,
 )
@@ -36,6 +37,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.settings import env_table
 from waggle.workqueue.settings.forge_settings import (
     ForgeSettings,
     find_invalid_setting,
@@ -44,7 +46,7 @@ from waggle.workqueue.settings.forge_settings import (
 from waggle.worktree.commits import open_common_git, read_blobs
 
 POLICY_FILE = ".waggle.toml"
-POLICY_BYTES_MAX = 16 * 1024
+POLICY_BYTES_MAX = 256 * 1024
 COMMANDS_MAX = 16
 GLOBS_MAX = 256
 HOSTS_MAX = 256
@@ -53,7 +55,7 @@ SECONDS_MAX = 10_000_000
 """The longest allowed timeout: about four months."""
 TEST_SETTINGS = (
     "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
-    "placeholder_tests", "services",
+    "placeholder_tests", "services", "env",
 )  # fmt: skip
 """The settings that a race uses too, besides `network`."""
 Dollars = Annotated[float, Meta(ge=0)]
@@ -89,7 +91,7 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """Whether the tests may pass without reading any source file."""
     env: dict[str, str] = {}
     """The variables that the setup, the tests, the agents and the application get."""
-    skipped: dict[str, Line] = {}
+    skipped: dict[str, str] = {}
     """The reason for each step or job of CI that waggle leaves out on purpose."""
     review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
     """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
@@ -150,6 +152,7 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
             line = _find_first_matching_line(text, partial(_is_in_table, name))
             raise _make_policy_error(commit, line, f"{name} must come before any [table]")
     _require_valid_services(text, document, commit)
+    _require_valid_variables(text, document, commit)
     problem = _find_policy_error(document)
     if problem is not None:
         raise _make_policy_error(
@@ -166,7 +169,15 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
         f"{sanitize_line(path, 80)} is not a setting in this version"
         for path in _list_unknown_settings(document)
     ]
-    return LoadedPolicy(policy=msgspec.convert(document, WorkPolicy), warnings=tuple(unknown))
+    return LoadedPolicy(policy=_convert_policy(document), warnings=tuple(unknown))
+
+
+def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
+    """Return the policy in `document`. Raise `ValidationError`."""
+    settings = dict(document)
+    if env := get_table(document, "env"):
+        settings["env"] = env_table.format_values(env)
+    return msgspec.convert(settings, WorkPolicy)
 
 
 def read_service_policy(repository: Repository, commit: str) -> WorkPolicy | None:
@@ -278,6 +289,22 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
         raise _make_policy_error(commit, line, f"services.{sanitize_line(name)}: {problem}")
 
 
+def _require_valid_variables(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` for a variable that `[env]` or `[try]` cannot set."""
+    services = msgspec.convert(get_table(document, "services"), dict[str, Service])
+
+    def find_problem(prefix: Mapping[str, Any]) -> str:
+        for table in (prefix, get_table(prefix, "try")):
+            for name, value in get_table(table, "env").items():
+                if reason := env_table.explain_refusal(name, value, services):
+                    return f"env cannot set {sanitize_line(name, 80)}: {reason}"
+        return ""
+
+    if problem := find_problem(document):
+        line = _find_first_matching_line(text, lambda prefix: find_problem(prefix) == problem)
+        raise _make_policy_error(commit, line, problem)
+
+
 def _has_table_error(
     path: Sequence[str], kind: type[Struct], problem: str, document: Mapping[str, Any]
 ) -> bool:
@@ -304,8 +331,18 @@ def _has_network_setting(document: Mapping[str, Any]) -> bool:
 
 
 def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
-    tables = (table for key, table in document.items() if key != "services")  # it has free names
-    return any(isinstance(table, Mapping) and name in table for table in tables)
+    """Return whether the top-level setting `name` was written below the header of a table."""
+    return any(
+        isinstance(table, Mapping) and name in table and not _is_own_key(key, name, table[name])
+        for key, table in document.items()
+    )
+
+
+def _is_own_key(table: str, name: str, value: object) -> bool:
+    """Return whether `name` belongs in `table`, although a top-level setting has that name too."""
+    if table == "skipped":  # a job may be called `tests`, and only `setup` looks like a reason
+        return isinstance(value, str) and name != "setup"
+    return table == "services" or (name == "env" and table in {"env", "try"})
 
 
 def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
@@ -323,14 +360,21 @@ def _find_policy_error(document: Mapping[str, Any]) -> str | None:
     if "forge" in document and (problem := find_invalid_setting(document["forge"])):
         return problem
     try:
-        policy = msgspec.convert({**document, "forge": None, "try": None}, WorkPolicy)
+        policy = _convert_policy({**document, "forge": None, "try": None})
     except msgspec.ValidationError as error:
         return describe_validation_error(error)
+    return _find_invalid_value(policy)
+
+
+def _find_invalid_value(policy: WorkPolicy) -> str | None:
     for glob in policy.review:
         try:
             filter_matching_paths((), [glob])
         except ValueError as error:
             return f"review: {error}"
+    for step, reason in policy.skipped.items():
+        if not reason.strip():
+            return f"skipped: give the reason why {sanitize_line(step, 80)} is not run"
     for agent in policy.agents:
         if not _is_known_client(agent):
             client_names = ", ".join(client.name for client in CLIENTS)
@@ -482,6 +526,9 @@ def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
         if (struct := settings.pop(table)) is not None:
             values = msgspec.structs.asdict(struct)
             settings |= {f"{table}.{name}": value for name, value in values.items()}
+    for table in ("env", "skipped"):
+        entries = settings.pop(table).items()
+        settings |= {f"{table}.{sanitize_line(name)}": value for name, value in entries}
     return settings
 
 

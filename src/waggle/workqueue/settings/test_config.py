@@ -35,6 +35,8 @@ class TestConfig(Struct, frozen=True, kw_only=True):
     settings: TestSettings
     agent_timeout_s: float
     ports: tuple[int, ...]
+    env: dict[str, str] = {}
+    """The project's `[env]` table."""
     options: TestOptions
     """The source of the sandbox's backend, paths, variables and added hosts."""
     policy_commit: str | None

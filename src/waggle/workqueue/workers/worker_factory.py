@@ -138,6 +138,7 @@ class WorkerFactory:
         access = replace(
             sandbox.policy,
             ports=config.ports,
+            env=effective_policy.env,
             allowed_hosts=effective_policy.network,
             services=policy.load_services(self._repository, effective_policy, target_commit),
         )
