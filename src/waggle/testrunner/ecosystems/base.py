@@ -266,6 +266,9 @@ class Ecosystem:
         """Return `command`, adjusted to use the environment that `setup` creates."""
         return command
 
+    def build_offline_variables(self, checkout: Project) -> dict[str, str] | None:
+        """Return the variables that make its tools use what is installed in `checkout`."""
+
     def adapt_command_to_keep_reporters(self, command: str) -> str:
         """Return `command`, adjusted so that it does not disable the reporters."""
         return command

@@ -28,7 +28,9 @@ from waggle.sandbox.withheld import find_suspects, find_suspects_in_project, for
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.checkout import TestCommit
+from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, TestOutcome, read_report_file
 from waggle.testrunner.runs import command_paths, reporting, shared_ports
 from waggle.testrunner.runs.build_cache import BuildCache
@@ -427,6 +429,8 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     # The code under test is an agent's, so it must not act as the operator either
     # (store/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
+    if gateway is None:
+        variables = await asyncio.to_thread(_build_offline_variables, env, tree) | variables
     argv = process.build_shell_argv(command_paths.expand_home_in_command(command, env.home))
     process_file = f"{tree.run_dir}.process"
     async with contextlib.AsyncExitStack() as stack:
@@ -448,6 +452,16 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     if process_end.timed_out:
         return ProcessEnd(exit=124, timed_out=True, duration_ms=process_end.duration_ms)
     return process_end
+
+
+def _build_offline_variables(env: TestEnvironment, tree: Worktree) -> dict[str, str]:
+    """Return the variables that make tools use what the user or the setup has installed."""
+    prepared = (mounts.read_provisions(tree) or mounts.Provisions()).prepared
+    variables: dict[str, str] = {}
+    for root in filter(None, (env.repository.work_tree, prepared.tree if prepared else None)):
+        for ecosystem in ECOSYSTEMS:
+            variables |= ecosystem.build_offline_variables(Project(root, env.environ)) or {}
+    return variables
 
 
 def parse_run_output(test_run: TestRun) -> TestOutput:

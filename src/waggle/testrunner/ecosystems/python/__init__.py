@@ -167,6 +167,24 @@ class _Python(Ecosystem):
         bin_dir = f"{(match[1] or match[2] or '.venv').rstrip('/')}/bin"
         return re.sub(r"^python\d?(?= )", f"{bin_dir}/python", command)
 
+    def build_offline_variables(self, checkout: Project) -> dict[str, str] | None:
+        """Keep `uv run` from rebuilding an installed project, whose files all look new to it.
+
+        uv must still create a missing environment, and refresh one that has a copy of local code.
+        """
+        name = glob.escape(checkout.environ.get("UV_PROJECT_ENVIRONMENT") or ".venv")
+        origins = [
+            checkout.read_toml_or_json(f"{package}/direct_url.json").get("dir_info")
+            for parent in ("", "*", "*/*")
+            for package in glob.glob(
+                os.path.join(parent, name, "lib/*/site-packages/*.dist-info"),
+                root_dir=checkout.root,
+            )
+        ]
+        if origins and all(origin in (None, {"editable": True}) for origin in origins):
+            return {"UV_NO_SYNC": "1"}
+        return None
+
     def adapt_command_to_keep_reporters(self, command: str) -> str:
         """Prepend the reporter directory to any PYTHONPATH that `command` sets."""
         return re.sub(
