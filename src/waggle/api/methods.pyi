@@ -839,7 +839,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> DoctorReport:
-        """Check for problems and suggest fixes. This reports which sandbox protects you here, and runs the project's tests in it. If they fail there, it runs them again without the sandbox, in a copy of your last commit, and explains the difference. With [forge] in .waggle.toml, it also checks the token. --remote and --minutes check the remote instead."""
+        """Check for problems and suggest fixes. This verifies the .waggle.toml in your working tree: it runs each test command on your last commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a change. If committed tests without services fail, it also runs them without the sandbox, in a copy. With [forge], it checks the token. --remote and --minutes check the remote instead."""
     def bug(
         self,
         file: str | PathLike[str] = ...,
@@ -868,6 +868,7 @@ class MethodGroup:
         land: bool = ...,
         until: str = ...,
         max_tasks: int | None = ...,
+        allow_failing_target: bool = ...,
         jobs: int | None = ...,
         race: int = ...,
         no_join: bool = ...,

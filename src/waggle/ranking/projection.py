@@ -29,7 +29,7 @@ class RankingFold:
     """The fold for ranking entries. See view/view.py for the contract of a fold."""
 
     name = "choice"
-    version = 19
+    version = 20
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,

@@ -74,6 +74,11 @@ class Verdict(Model, frozen=True, kw_only=True):
     """Whether it needs review because tests did not run on it, or did not see its change."""
     commands: Names = ()
     """The test commands that ran on the candidate. Earlier versions did not record them."""
+    unexcused_failures: Names = ()
+    """Names or globs of the tests that fail on the target, perhaps because of the set-up.
+
+    They could not check the change, so it waits for a person unless `known_failures` lists them.
+    """
 
     @property
     def is_accepted(self) -> bool:

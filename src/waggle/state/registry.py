@@ -12,7 +12,7 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        19,
+        20,
         "a98c25d1",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",

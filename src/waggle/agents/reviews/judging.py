@@ -99,6 +99,8 @@ def load_origin(space: LocalSpace, task: Task, candidate: str, author: str, base
     earlier = read_verdicts(db, [candidate], get_trusted_replicas(db, space.replica)).get(candidate)
     if earlier and earlier.reason == HIDDEN_TESTS_FAIL:  # it stands unless they run again
         outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
+    if earlier:  # some may be slow tests, which do not run again
+        outcome = replace(outcome, unexcused_failures=frozenset(earlier.unexcused_failures))
     return Origin(base=base, name=candidate[:12], outcome=outcome)
 
 

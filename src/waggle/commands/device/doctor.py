@@ -1,6 +1,6 @@
 """The `doctor` command, which reports problems with this device or a remote and how to fix them.
 
-The checks are read-only: they change, repair and lock nothing. Each one is a function that yields
+The checks repair nothing, and write only what test runs record. Each one is a function that yields
 findings. A check that yields none is reported as `ok`, so the user can see that it ran. No
 suggested step destroys data; at most it moves a file away. The sandbox checks start the user's own
 programs, but only in copies of the project.
@@ -12,11 +12,12 @@ import os
 import shutil
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Annotated
 
 import msgspec
 
+from waggle.commands.allow_list import read_checkout_file
 from waggle.commands.context import Context
 from waggle.commands.device.checks import (
     client_logins,
@@ -25,19 +26,21 @@ from waggle.commands.device.checks import (
     logs,
     machine,
     protection,
-    sandbox_tests,
+    settings,
     store,
 )
 from waggle.commands.device.checks.findings import (
     DeviceState,
     Diagnoses,
     Diagnosis,
+    format_diagnoses,
     make_error,
     make_ok,
     make_warning,
 )
 from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.host_probe import delete_leftover_probe_refs, probe_ledger_support
+from waggle.commands.device.init import ensure_store, has_store
 from waggle.commands.device.sync import TIMEOUT_S, format_withheld_candidates
 from waggle.commands.operation import operation, opt
 from waggle.commands.queue_notices import UPGRADE_STEP, describe_older_devices, list_older_devices
@@ -51,7 +54,7 @@ from waggle.commands.sandbox_options import (
     WritableOpt,
     build_test_environment,
 )
-from waggle.commands.test_detection import read_committed_policy
+from waggle.commands.test_detection import find_packages, read_committed_policy
 from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.git.locate import Repository
 from waggle.git.refusals import COMMIT_CAUSES
@@ -71,6 +74,10 @@ from waggle.store.journal import JOURNAL_FILE
 from waggle.store.unpushed import list_withheld_commits, summarize_withheld
 from waggle.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.utils.model import Model
+from waggle.workqueue.settings.test_config import TestOptions
+
+DEFAULT_TIMEOUT_S = 120
+"""The released default of --timeout. As a limit it would fail settings that work in the queue."""
 
 
 def run_checks(
@@ -155,9 +162,7 @@ Examined = DoctorReport  # the released name
 
 
 def _format_diagnoses(result: DoctorReport) -> Iterator[str]:
-    for finding in result.diagnoses:
-        yield f"{finding.severity:<8} {finding.what}"
-        yield from (f"         {line}" for line in finding.next_step.splitlines())
+    yield from format_diagnoses(result.diagnoses)
     if not result.healthy:
         yield "problems found; see the errors above"
     elif any(finding.severity == "warning" for finding in result.diagnoses):
@@ -200,8 +205,13 @@ def doctor(  # noqa: PLR0913 - one for each option
     ] = None,
     timeout: Annotated[
         float,
-        opt("time limit in seconds for each test run", "S", minimum=0.001, maximum=SECONDS_MAX),
-    ] = 120,
+        opt(
+            "time limit in seconds for each test command; the default value selects a worker's",
+            "S",
+            minimum=0.001,
+            maximum=SECONDS_MAX,
+        ),
+    ] = DEFAULT_TIMEOUT_S,
     writable: WritableOpt = (),
     readable: ReadableOpt = (),
     env: EnvOpt = (),
@@ -210,11 +220,14 @@ def doctor(  # noqa: PLR0913 - one for each option
 ) -> DoctorReport:
     """Check for problems and suggest fixes.
 
-    This reports which sandbox protects you here, and runs the project's tests in it. If they fail
-    there, it runs them again without the sandbox, in a copy of your last commit, and explains the
-    difference. With [forge] in .waggle.toml, it also checks the token. --remote and --minutes check
-    the remote instead.
+    This verifies the .waggle.toml in your working tree: it runs each test command on your last
+    commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a
+    change. If committed tests without services fail, it also runs them without the sandbox, in a
+    copy. With [forge], it checks the token. --remote and --minutes check the remote instead.
     """
+    runs_tests = not (quick or remote or minutes)
+    if runs_tests and not has_store(context):
+        _create_store_for_tests(context, test, setup)
     findings = run_checks(context.repository, context.environ, context.runtime)
     is_healthy = all(item.severity != "error" for item in findings)
     if remote or (
@@ -233,19 +246,48 @@ def doctor(  # noqa: PLR0913 - one for each option
         options = SandboxOptions(
             writable=writable, readable=readable, variables=env, ports=ports, choice=sandbox
         )
-        request = sandbox_tests.TestRequest(tests=test, setup=setup, timeout_s=timeout)
-        report, sandbox_findings = _run_sandbox_checks(context, options, None if quick else request)
+        report, sandbox_findings = _run_sandbox_checks(context, options, starts_clients=not quick)
         findings += sandbox_findings
-        findings += sandbox_tests.check_unrun_checks(context, request)
+        chosen = TestOptions(
+            tests=tuple(map(context.make_cwd_command_portable, test)),
+            setup=setup and context.make_cwd_command_portable(setup),
+            timeout=None if timeout == DEFAULT_TIMEOUT_S else timeout,
+            writable=writable,
+            readable=readable,
+            env=env,
+            port=port,
+            sandbox=sandbox,
+        )
+        findings += _check_settings(context, chosen, sandbox_findings, runs_tests=runs_tests)
         findings += forge.check_forge(context)
     is_healthy = all(item.severity != "error" for item in findings)
     return DoctorReport(healthy=is_healthy, diagnoses=findings, sandbox=report)
 
 
+def _create_store_for_tests(context: Context, tests: tuple[str, ...], setup: str | None) -> None:
+    """Create the store, which keeps the logs, if the project may have tests to run."""
+    with suppress(WaggleError):  # the checks report what prevents it
+        if tests or read_checkout_file(context) or find_packages(context, "", setup):
+            ensure_store(context)
+
+
+def _check_settings(
+    context: Context, options: TestOptions, reported: list[Diagnosis], *, runs_tests: bool
+) -> Diagnoses:
+    """Verify the settings in the working tree, unless an error in them is `reported` already."""
+    if any(finding.severity == "error" for finding in reported):
+        return
+    content = read_checkout_file(context)
+    yield from settings.verify_settings(
+        context, content, options, runs_tests=runs_tests, may_leave_sandbox=True
+    )
+    yield from settings.check_settings_apply(context, content)
+
+
 def _run_sandbox_checks(
-    context: Context, options: SandboxOptions, request: sandbox_tests.TestRequest | None
+    context: Context, options: SandboxOptions, *, starts_clients: bool
 ) -> tuple[Protection | None, list[Diagnosis]]:
-    """Report on the sandbox and, if there is a `request`, start the tests and clients in it.
+    """Report on the sandbox and, with `starts_clients`, start the clients in it.
 
     An invalid network allow-list is an error, because no agent can start. The other findings are at
     most warnings, because the exit status describes the store, the machine and their settings.
@@ -255,8 +297,7 @@ def _run_sandbox_checks(
         test_env = build_test_environment(context, options)
         report = protection.build_report(test_env.sandbox)
         findings += protection.check_protection(test_env.sandbox)
-        if request is not None:
-            findings += sandbox_tests.check_sandbox_tests(context, test_env, request)
+        if starts_clients:
             findings += client_logins.check_client_logins(context, test_env)
     except WaggleError as caught:
         if caught.code in {"usage", "interrupted"}:

@@ -68,6 +68,9 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         int | None,
         opt("exit after this many tasks, without waiting for other workers", "N", minimum=1),
     ] = None
+    allow_failing_target: Annotated[
+        bool, opt("start agents even if no test can start on the target, because a task fixes that")
+    ] = False
     jobs: Annotated[
         int | None,
         opt(
@@ -216,6 +219,7 @@ def create_worker_factory(
             labels=request.label,
             until_ms=until_ms,
             land=request.land,
+            allows_failing_target=request.allow_failing_target,
         ),
         silence_s=request.silence_timeout,
         reviewer=request.reviewer,

@@ -20,6 +20,8 @@ from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults
 
 LINE_CHARS_MAX = 160
+QUOTED_LINES_MAX = 12
+QUOTED_LINE_CHARS_MAX = 300
 FAILED_NAMES_MAX = 10_000
 _EMPTY: Mapping[str, str] = MappingProxyType({})
 
@@ -137,6 +139,20 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
             or ["the command printed nothing"]
         )
         return self.last_exception or error_rows[-1][:LINE_CHARS_MAX]
+
+    def quote_first_error(self) -> str:
+        """Return the lines of the output around its first error, or else its last lines."""
+        rows = [row.rstrip() for row in _NOISE.sub("", self.text).splitlines() if row.strip()]
+        messages = (
+            [*self.unloaded.values(), *self.results.messages.values()] if self.results else []
+        )
+        reported = next(filter(None, messages), "").strip().partition("\n")[0]
+        errors = [number for number, row in enumerate(rows) if reported and reported in row]
+        for pattern in (_EXCEPTION, _ERROR_LINE):
+            errors = errors or [number for number, row in enumerate(rows) if pattern.search(row)]
+        end = errors[0] + QUOTED_LINES_MAX // 2 if errors else len(rows)
+        quoted = rows[:end][-QUOTED_LINES_MAX:] or ["(the command printed nothing)"]
+        return "\n".join(f"| {row[:QUOTED_LINE_CHARS_MAX]}" for row in quoted)
 
     @cached_property
     def _shows_passed_tests(self) -> bool:

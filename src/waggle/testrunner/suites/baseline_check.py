@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import glob
 import os
 from collections.abc import Set as AbstractSet
 
@@ -13,21 +12,22 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.testrunner.discovery.check_trace import explain_early_stop
 from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.environment_errors import UnexplainedFailure
 from waggle.testrunner.runs.protections import list_missing_protections
 from waggle.testrunner.runs.runner import TestRun
-from waggle.testrunner.suites import machine_failures, visibility
-from waggle.testrunner.suites.suite_run import SuiteRun, build_suite_run, find_excusable_failures
+from waggle.testrunner.setup.environments import SetupError
+from waggle.testrunner.suites import machine_failures, pass_history, visibility
+from waggle.testrunner.suites.excuses import format_known_failures
+from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count, format_test_names
 
 NAMES_MAX = 3
 """The most tests that a warning names."""
-KNOWN_FAILURES_MAX = 20
-"""With more names than this, the suggested `known_failures` line has a glob for each file."""
 
 
 class CheckedBaseline(Struct, frozen=True, kw_only=True):
@@ -35,6 +35,10 @@ class CheckedBaseline(Struct, frozen=True, kw_only=True):
 
     tested: TestedTree
     warnings: tuple[str, ...] = ()
+    unexcused: frozenset[str] = frozenset()
+    """The named failures that may be the fault of the set-up. A change that keeps one is held."""
+    start_error: str = ""
+    """Describes the commands that start no test, and have never passed with these settings."""
 
 
 async def check_baseline(
@@ -54,12 +58,14 @@ async def check_baseline(
     await suite_runner.require_working_services(commit)
     tested = await suite_runner.run_baseline(commit)
     warnings = []
+    has_sign = dict.fromkeys(tested.suite.commands, False)
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:
         blocker = await diagnose(suite_runner, commit, tested, test_run)
         if blocker and blocker.is_fatal and excuses_failures:
             if await asyncio.to_thread(environments.force_locked_installs, commit):
                 suite_runner.forget_result(commit)
+                await _install_locked_dependencies(suite_runner, commit, test_run, blocker)
                 return await check_baseline(
                     suite_runner, commit, excuses_failures=True, is_branch_only=is_branch_only
                 )
@@ -70,12 +76,9 @@ async def check_baseline(
             override = (
                 _suggest_known_failures(suite_runner, tested.suite) if excuses_failures else ""
             )
-            raise WaggleError(
-                "environment",
-                f"the tests cannot run here, so no agent was started: {blocker.message}\n"
-                f"{read_last_lines(test_run.log)}",
-                f"{blocker.next_step}{override}",
-            )
+            message = _describe_fatal_blocker(test_run, blocker)
+            raise WaggleError("environment", message, f"{blocker.next_step}{override}")
+        has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
         if blocker:
             warnings.append(f"{blocker.message}. {blocker.next_step}")
         warnings.append(machine_failures.describe_skipped_tests(test_run))
@@ -88,9 +91,61 @@ async def check_baseline(
     )
     for command, result in tested.suite.commands.items():
         warnings += list_missing_protections(command, result.reporting_mode, result.results)
+        pass_history.record_baseline(
+            suite_runner, commit, command, tested.suite, has_machine_sign=has_sign[command]
+        )
+    unexcused = pass_history.find_unexcused_failures(suite_runner, commit, tested.suite)
     if excuses_failures:
         warnings += _list_excuse_warnings(suite_runner, tested.suite)
-    return CheckedBaseline(tested=tested, warnings=tuple(filter(None, warnings)))
+    return CheckedBaseline(
+        tested=tested,
+        warnings=tuple(filter(None, warnings)),
+        unexcused=frozenset(unexcused),
+        start_error=_describe_unstarted_commands(suite_runner, tested),
+    )
+
+
+def _describe_fatal_blocker(test_run: TestRun, blocker: Blocker) -> str:
+    return (
+        f"the tests cannot run here, so no agent was started: {blocker.message}\n"
+        f"`{test_run.command}` printed:\n{read_last_lines(test_run.log)}"
+    )
+
+
+async def _install_locked_dependencies(
+    suite_runner: SuiteRunner, commit: str, test_run: TestRun, blocker: Blocker
+) -> None:
+    """Run the install that may remove `blocker`. If it fails, report `blocker` first."""
+    try:
+        await suite_runner.environments.prepare(commit)
+    except SetupError as error:
+        raise WaggleError(
+            "failed",
+            f"{_describe_fatal_blocker(test_run, blocker)}\n"
+            f"waggle then tried to install the locked dependencies, but {error.message}",
+            f"{blocker.next_step}\nIf the tests need that install: {error.next_step}",
+        ) from error
+
+
+def _describe_unstarted_commands(suite_runner: SuiteRunner, tested: TestedTree) -> str:
+    """Quote the error of each command that starts no test and has never passed here."""
+    errors = []
+    for test_run in tested.test_runs:
+        command = test_run.command
+        run = tested.suite.select_command(command)
+        if run.failing_cases or all(map(suite_runner.settings.excuses.is_listed, run.failing)):
+            continue
+        if is_static_check(command) and tested.suite.count_tests():  # it has no tests to start
+            continue
+        output = runner.parse_run_output(test_run)
+        if output.has_pass_or_assertion_failure or output.found_no_tests:
+            continue
+        if not pass_history.has_ever_passed(suite_runner, command):
+            errors.append(
+                f"`{command}` fails on the target without reporting a test, and has never passed "
+                f"here with these settings (log: {test_run.log}):\n{output.quote_first_error()}"
+            )
+    return "\n".join(errors)
 
 
 async def _diagnose_for_queue(
@@ -98,7 +153,7 @@ async def _diagnose_for_queue(
 ) -> Blocker | None:
     """Return the problem of `test_run`. Whatever the machine causes is fatal, unless listed."""
     blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
-    failing = _get_command_suite(tested.suite, test_run.command).failing
+    failing = tested.suite.select_command(test_run.command).failing
     if not failing:
         return blocker if blocker and blocker.is_fatal else None
     names = [name for name in failing if not suite_runner.settings.excuses.is_listed(name)]
@@ -119,17 +174,13 @@ async def _diagnose_for_race(
 ) -> Blocker | None:
     """Return the problem of `test_run`. A race excuses nothing, so a mere sign is a warning."""
     blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
-    names = _get_command_suite(tested.suite, test_run.command).failing
+    names = tested.suite.select_command(test_run.command).failing
     if blocker or not names:
         return blocker
     sign = await machine_failures.find_machine_failure(
         suite_runner, commit, tested, test_run, names
     )
     return sign and msgspec.structs.replace(sign, is_fatal=False)
-
-
-def _get_command_suite(suite: SuiteRun, command: str) -> SuiteRun:
-    return build_suite_run({command: suite.commands[command]})
 
 
 async def _require_tests_of_checkout(
@@ -157,15 +208,9 @@ def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> st
     names = sorted(name for name in baseline.failing if not excuses.is_listed(name))
     if not names:
         return ""
-    if len(names) > KNOWN_FAILURES_MAX:
-        names = [
-            f"{glob.escape(name.partition('::')[0])}::*" if "::" in name else name for name in names
-        ]
-    entries = dict.fromkeys([*excuses.known_failures, *names])
-    line = ", ".join(msgspec.json.encode(entry).decode() for entry in entries)
     return (
         "\nTo accept changes that these tests cannot check, commit this line to .waggle.toml on "
-        f"the target: known_failures = [{line}]"
+        f"the target: {format_known_failures(excuses.known_failures, names)}"
     )
 
 
@@ -188,5 +233,5 @@ def list_skipped_steps(
     """Return a sentence for each command that an `excused` failure may have cut short in `run`."""
     env = suite_runner.environments.base_env
     project = Project(env.repository.work_tree or os.devnull, env.environ)
-    commands = (name for name in run.commands if excused & _get_command_suite(run, name).failing)
+    commands = (name for name in run.commands if excused & run.select_command(name).failing)
     return [sentence for name in commands if (sentence := explain_early_stop(project, name))]

@@ -29,6 +29,10 @@ MISSING_FILES_CHECKED_MAX = 20
 PATH_CHARS_MAX = 200
 
 
+class FailedConnections(Blocker, frozen=True, kw_only=True):
+    """Connections that failed while the failing tests ran."""
+
+
 async def find_machine_failure(
     suite_runner: SuiteRunner,
     commit: str,
@@ -55,7 +59,7 @@ async def find_machine_failure(
     results = test_run.results
     ran_alone = results is None or results.tests <= len(names)
     count = format_count(test_run.failed_connections, "connection")
-    return Blocker(
+    return FailedConnections(
         message=f"{count} failed while the failing tests ran "
         + ("alone" if ran_alone else "among others, so they may need a service"),
         next_step=environment_errors.format_port_hint(),

@@ -98,6 +98,10 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
         """The commands whose runner does not report each test by name."""
         return [name for name, command in self.commands.items() if not command.results.outcomes]
 
+    def select_command(self, command: str) -> SuiteRun:
+        """Return the result of `command` alone."""
+        return build_suite_run({command: self.commands[command]})
+
     def count_tests(self, excluded_commands: Collection[str] = ()) -> int:
         """Return how many tests ran, as far as the runners report it."""
         return sum(
@@ -140,7 +144,8 @@ def find_excusable_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[s
     """Return the failures of `baseline` that later trees may keep.
 
     Unless `excuses` lists it, that is only a named test that ran. A command or a test file that
-    fails as a whole could be hiding any number of new failures.
+    fails as a whole could be hiding any number of new failures. Whether such a tree lands without a
+    review is decided in excuses.py.
     """
     listed = frozenset(filter(excuses.is_listed, baseline.failing))
     return listed | baseline.failing_cases if excuses.is_automatic else listed

@@ -75,6 +75,9 @@ class SuiteRunner:
         self.directory = directory
         self.race_task: str | None = None
         """The race whose directory gets the logs, for `clean` to free. It stores no result."""
+        self.reads_stored_results = True
+        self.latest_baseline: TestedTree | None = None
+        """The baseline that ran last, even if it has been forgotten as unusable."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
         self._baseline: Mapping[str, CommandResult] = {}
         """Shows how much reporting each command tolerates, and how many tests it has."""
@@ -99,6 +102,8 @@ class SuiteRunner:
         if notes in self._tested:
             self._tested.move_to_end(notes)
             return self._tested[notes]
+        if not self.reads_stored_results:
+            return None
         stored = baselines.load_baseline(self.space, notes)
         if not stored or any(result.exit for result in stored.values()):
             return None
@@ -155,6 +160,7 @@ class SuiteRunner:
             self._baseline = _summarize_runs(test_runs).suite.commands
             tested = await self.drop_flaky_failures(commit, _summarize_runs(test_runs))
             self._baseline = tested.suite.commands
+            self.latest_baseline = tested
             return self._store_result(commit, tested)
 
     async def test_commit(

@@ -19,7 +19,7 @@ from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes.dependencies import list_added_packages
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.changes.mutated_tests import MutatedTests
-from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
+from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES, is_prose
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runs.environment_errors import UnexplainedFailure
@@ -28,6 +28,7 @@ from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.baseline_check import list_skipped_steps
 from waggle.testrunner.suites.flaky import Expectation
+from waggle.testrunner.suites.pass_history import find_unexcused_failures
 from waggle.testrunner.suites.recording import CHECKER
 from waggle.testrunner.suites.suite_run import SuiteRun, find_expected_failures, find_new_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
@@ -127,6 +128,9 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         changed_expectations=keep_safe(verdict.changed_expectations),
         failing_tests=keep_safe(verdict.failing_tests),
         already_failing=keep_safe(verdict.already_failing),
+        unexcused_failures=tuple(  # dropping a name would release the candidate
+            name if keep_safe([name]) else "*" for name in verdict.unexcused_failures
+        ),
         flaky_tests=keep_safe(verdict.flaky_tests),
         caveats=keep_safe(verdict.caveats),
         commands=keep_safe(verdict.commands),
@@ -156,10 +160,13 @@ class _GateRuns:
         if change.code and self.target != self.base:
             queued = self.mixer.summarize_change(self.target, self.base)
         before, after = self.mixer.get_tree(self.base), self.mixer.get_tree(self.commit)
+        paths = before.list_changed_paths(after)
+        has_only_prose = all(is_prose(path, frozenset()) for path in paths)
         return replace(
             self.request.evidence,
             change=change,
-            changed_path_count=len(before.list_changed_paths(after)),
+            changed_path_count=len(paths),
+            changes_only_prose=has_only_prose and not (change.code or change.harness),
             excuses=self.suite_runner.settings.excuses,
             added_packages=list_added_packages(self.repository, self.base, self.commit),
             missing_setup=self._describe_missing_setup(change),
@@ -200,7 +207,14 @@ class _GateRuns:
             excused = _list_excused_failures(evidence)
             skipped = list_skipped_steps(self.suite_runner, tested.suite, excused)
             caveats = (*skipped, *evidence.caveats, *_list_caveats(tested.suite))
-            evidence = replace(evidence, caveats=caveats)
+            unexcused = find_unexcused_failures(
+                self.suite_runner, self.target, evidence.runs["base"]
+            )
+            evidence = replace(
+                evidence,
+                caveats=caveats,
+                unexcused_failures=evidence.unexcused_failures | unexcused,
+            )
         return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
 
     async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:

@@ -29,6 +29,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     is_static_check,
 )
 from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.suites.excuses import condense_test_names
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -83,6 +84,9 @@ class Evidence(Struct, frozen=True, kw_only=True):
     required_commands: tuple[str, ...] = ()
     """Commands that must succeed even if they fail on the start commit: the task's own tests."""
     excuses: Excuses = Excuses()
+    unexcused_failures: frozenset[str] = frozenset()
+    """The failures of the target that nothing excuses; see suites/excuses.py."""
+    changes_only_prose: bool = False
     uncounted_commands: tuple[str, ...] = ()
     """Commands that do not run on the branch, so their tests are not part of its test count."""
     target_has_other_tests: bool = False
@@ -482,10 +486,18 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     return replace(
         verdict,
         already_failing=_limit_names(already_failing),
+        unexcused_failures=_list_unexcused_failures(evidence, base, own),
         commands=_limit_names(own.commands, sort=False),
         test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
         approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
     )
+
+
+def _list_unexcused_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> tuple[str, ...]:
+    if evidence.changes_only_prose:
+        return ()
+    fixed = own.passing | find_fixed_tests(base, own)
+    return condense_test_names(evidence.unexcused_failures - fixed)
 
 
 def _make_verdict(kind: VerdictKind, reason: str) -> Verdict:

@@ -13,6 +13,7 @@ forge_state      what pull requests and their feedback mean for the queue
 commit_message   the agent's message with waggle's trailers
 refs             the local branches waggle/next and waggle/review
 branch_tests     runs the branch's tests
+failure_holds    releases candidates once the failing tests of the target can check them
 failure_output   what failing tests printed, for the next agent
 bisection        which tree of the branch to test next
 target           finds, fetches and moves the target branch

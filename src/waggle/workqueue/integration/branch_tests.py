@@ -12,10 +12,11 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
-from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment, parse_run_output
 from waggle.testrunner.runs.settings import Excuses, TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites.baseline_check import CheckedBaseline, check_baseline
+from waggle.testrunner.suites.excuses import format_known_failures
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     build_suite_run,
@@ -28,6 +29,7 @@ from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.integration.blame import list_unreviewed_skips
+from waggle.workqueue.integration.failure_holds import release_checked_candidates
 from waggle.workqueue.integration.failure_output import read_failure_output
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.integration.model import BranchPrefix
@@ -48,12 +50,16 @@ class QueueTests:
         )
         """The commands that judge a candidate, followed by those that only the branch runs."""
         self.digest = compute_tests_digest(self.branch_commands)
-        self._runners = [runner]
+        self.runners = [runner]
         if slow := tuple(item for item in self.branch_commands if item not in self.commands):
-            self._runners.append(self._build_runner(slow))
+            self.runners.append(self._build_runner(slow))
         self.onto = ""
         """The target commit that the baseline was run on."""
         self.baseline = SuiteRun()
+        self.unexcused = frozenset[str]()
+        """The named failures of the baseline that hold a change for review."""
+        self.start_error = ""
+        """Describes the commands that start no test, and have never passed here."""
         self._blocker_warnings: list[str] = []
         self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
@@ -65,7 +71,7 @@ class QueueTests:
 
     def has_result_for(self, onto: str) -> bool:
         """Return whether the result on the commit `onto` is known."""
-        return all(runner.find_cached_result(onto) for runner in self._runners)
+        return all(runner.find_cached_result(onto) for runner in self.runners)
 
     def _build_runner(self, commands: tuple[str, ...]) -> SuiteRunner:
         runner = self.runner
@@ -94,7 +100,7 @@ class QueueTests:
                 await self._run_baseline(onto),
             )
             if _has_test_count_collapsed(previous_count, tested.suite):
-                for runner in self._runners:
+                for runner in self.runners:
                     runner.forget_result(onto)
                 await self.runner.environments.invalidate_environment(onto)
                 tested = await self._run_baseline(onto)
@@ -108,9 +114,36 @@ class QueueTests:
         return self.build_tree_check_entry(onto, tested, passes=True)
 
     async def _run_baseline(self, onto: str) -> TestedTree:
-        checked = [await self._check_target(runner, onto) for runner in self._runners]
+        checked = [await self._check_target(runner, onto) for runner in self.runners]
         self._blocker_warnings = [warning for item in checked for warning in item.warnings]
-        return _join_results([item.tested for item in checked])
+        self.unexcused = frozenset().union(*(item.unexcused for item in checked))
+        self.start_error = "\n".join(item.start_error for item in checked).strip()
+        tested = _join_results([item.tested for item in checked])
+        if self.unexcused and self.runner.settings.excuses.is_automatic:
+            self._blocker_warnings += self._describe_unexcused_failures(tested)
+        return tested
+
+    def _describe_unexcused_failures(self, tested: TestedTree) -> list[str]:
+        """Return the lines that show the error and the way out."""
+        names = sorted(self.unexcused)
+        failed = next(
+            run for run in tested.test_runs if run.results and names[0] in run.results.failing
+        )
+        messages = failed.results.messages if failed.results else {}
+        error = messages.get(names[0]) or parse_run_output(failed).error_line
+        return [
+            (
+                f"changes to anything but prose need review, because the target fails "
+                f"{format_count(len(names), 'test')}, perhaps through the set-up: "
+                f"{format_test_names(names, 3)}"
+            ),
+            f"the error: {error}",
+            (
+                "correct the set-up (`waggle doctor` shows more), or accept changes that these "
+                "tests cannot check: commit this line at the top of the target's .waggle.toml"
+            ),
+            format_known_failures(self.runner.settings.excuses.known_failures, names),
+        ]
 
     async def _check_target(self, runner: SuiteRunner, onto: str) -> CheckedBaseline:
         try:
@@ -121,7 +154,7 @@ class QueueTests:
             message = f"no agent was started, because on the target {error.message}"
             raise WaggleError("failed", message, error.next_step) from error
 
-    def has_unexcused_failures(self) -> bool:
+    def has_blocking_failures(self) -> bool:
         """Return whether the target fails something that every candidate would have to fix."""
         excuses = self.runner.settings.excuses
         return bool(self.baseline.failing - find_excusable_failures(self.baseline, excuses))
@@ -135,6 +168,7 @@ class QueueTests:
             for command in sorted(self.baseline.failing - excused - self.baseline.failing_cases)
         ]
         warnings += self._blocker_warnings
+        excused -= self.unexcused
         if excused:
             amount, names = (
                 format_count(len(excused), "test"),
@@ -150,7 +184,7 @@ class QueueTests:
         there unless a review covers that. The slow tests run only if the others pass.
         """
         results: list[TestedTree] = []
-        for runner in self._runners:
+        for runner in self.runners:
             baseline = (
                 runner.find_cached_result(prefix.onto)
                 or (await self._check_target(runner, prefix.onto)).tested
@@ -170,7 +204,12 @@ class QueueTests:
                     failing=self._limit_names(failing) or check.failing,
                     output=read_failure_output(runner.space, tested, failing),
                 )
-        return self.build_tree_check_entry(prefix.tip, _join_results(results), passes=True)
+        joined = _join_results(results)
+        if prefix.onto == self.onto:
+            release_checked_candidates(
+                self.runner.space, prefix.candidates, joined.suite, self.unexcused
+            )
+        return self.build_tree_check_entry(prefix.tip, joined, passes=True)
 
     def build_tree_check_entry(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
         """Return the log entry that records how the tree of `commit` did."""

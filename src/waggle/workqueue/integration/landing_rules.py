@@ -16,6 +16,8 @@ from waggle.errors import InvalidError, WaggleError
 from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
 from waggle.ranking.verdicts import format_verdict
+from waggle.testrunner.runs.settings import Excuses
+from waggle.utils.text import format_test_names
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change
@@ -52,9 +54,22 @@ class LandingRules:
         if self._policy is None:
             return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
         reason = self._policy.explain_required_review(sorted(paths))
+        reason = reason or _explain_unexcused_failures(candidate, self._policy)
         if not reason and task is not None and task.is_from_forge:
             return explain_ci_change(sorted(paths))
         return reason
+
+
+def _explain_unexcused_failures(candidate: QueuedCandidate, policy: WorkPolicy) -> str:
+    excuses = Excuses(known_failures=policy.known_failures)
+    names = candidate.verdict.unexcused_failures if candidate.verdict else ()
+    unlisted = [name for name in names if not excuses.is_listed(name)]
+    if not unlisted:
+        return ""
+    return (
+        "tests that fail on the target could not check it, and `known_failures` does not list "
+        f"them: {format_test_names(unlisted, 3)}; `waggle doctor` shows why they fail"
+    )
 
 
 def build_checked_branches(

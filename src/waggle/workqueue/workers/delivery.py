@@ -161,6 +161,7 @@ class Delivery:
                 repeats_unfinished=self._is_same_as_unfinished_attempt(submission.commit),
                 test_count_change_before_rebase=self.plan.promised_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
+                unexcused_failures=branch_tests.unexcused,
             ),
         )
 
@@ -277,6 +278,7 @@ class Delivery:
         change, environments = gate_result.evidence.change, self.context.tests.runner.environments
         is_beyond_old_gate = (
             self.plan.held_for
+            or gate_result.verdict.unexcused_failures
             or change.harness
             or change.opened_tests
             or environments.compute_key(self.base) != environments.compute_key(commit)

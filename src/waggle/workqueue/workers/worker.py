@@ -34,7 +34,12 @@ from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import remove_task_dirs
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
-from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
+from waggle.workqueue.workers.worker_setup import (
+    WorkerConfig,
+    WorkerContext,
+    WorkerOptions,
+    WorkerSummary,
+)
 
 CLOSING_RUNS = 2
 """Agents stop this many test runs before the end time: the one in progress, and that of the tip."""
@@ -256,6 +261,7 @@ class Worker:
                 self._notify("warning", warning)
         if self.branch_tester.tests.onto or _needs_baseline(snapshot, self.conditions):
             await self.branch_tester.update_baseline(snapshot)
+            _require_startable_tests(self.branch_tester.tests.start_error, self.options)
         untrusted = self.conditions.explain_untrusted_tasks(snapshot)
         if untrusted and untrusted != self._reported_untrusted:
             self._notify("warning", untrusted)
@@ -340,7 +346,7 @@ class Worker:
 
     def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:
         """Return whether each task should start from the last one's result, and not ahead of it."""
-        must_fix_target = self.branch_tester.tests.has_unexcused_failures()
+        must_fix_target = self.branch_tester.tests.has_blocking_failures()
         return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, self._starter.taken)
 
     def has_free_slot(self, snapshot: Snapshot) -> bool:
@@ -401,6 +407,18 @@ class Worker:
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
         self.context.notify(event, message, task)
+
+
+def _require_startable_tests(start_error: str, options: WorkerOptions) -> None:
+    """Raise `environment` rather than pay agents for changes that cannot be accepted."""
+    if start_error and options.agents and not options.allows_failing_target:
+        raise WaggleError(
+            "environment",
+            f"no agent is started, because {start_error}",
+            "Correct the settings in .waggle.toml, check them with `waggle doctor`, and commit "
+            "them to the target. If a task is the fix, repeat this command with "
+            "--allow-failing-target.",
+        )
 
 
 def _needs_baseline(snapshot: Snapshot, conditions: StartConditions) -> bool:

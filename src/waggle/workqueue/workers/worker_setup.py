@@ -42,6 +42,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     """The end time, or None to stop when nothing is left to do."""
     max_tasks: int | None = None
     """How many tasks the worker takes before it exits."""
+    allows_failing_target: bool = False
+    """Whether agents start even if the target's tests have never started here."""
     land: bool = False
     """Whether the target moves whenever the branch passes."""
     budget_microusd: int | None = None

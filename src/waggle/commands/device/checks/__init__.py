@@ -9,5 +9,6 @@ logs       uncommitted entries, refs, objects and clocks
 leftovers  stale locks, temporary files and worktrees
 forge      the forge's settings, the token and the label
 client_logins  whether each installed client is logged in inside the sandbox
-sandbox_tests  whether the project's tests work in the sandbox as they do outside it
+settings       whether the project's settings can judge a change, by running them
+test_reports   the findings of that run
 """

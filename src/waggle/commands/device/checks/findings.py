@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Literal
 
@@ -101,6 +101,15 @@ def make_warning(code: str, message: str, next_step: str) -> Diagnosis:
 def make_error(code: str, message: str, next_step: str) -> Diagnosis:
     """Return a finding for something that is broken."""
     return Diagnosis(code=code, severity="error", what=message, next_step=next_step)
+
+
+def format_diagnoses(findings: Iterable[Diagnosis]) -> Iterator[str]:
+    """Yield the lines that show `findings`."""
+    for finding in findings:
+        first, _, details = finding.what.partition("\n")
+        yield f"{finding.severity:<8} {first}"
+        for line in (*details.splitlines(), *finding.next_step.splitlines()):
+            yield f"         {line}"
 
 
 def format_age(ms: int) -> str:

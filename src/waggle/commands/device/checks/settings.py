@@ -1,0 +1,177 @@
+"""Verify a project's settings by running them with the queue's own code.
+
+The runs use a copy of the last commit, so they do not touch the user's working tree.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from msgspec.structs import replace
+
+from waggle.commands import allow_list
+from waggle.commands.context import Context
+from waggle.commands.device.checks import test_reports
+from waggle.commands.device.checks.findings import Diagnoses, Diagnosis, make_error, make_warning
+from waggle.commands.device.checks.test_reports import CODE
+from waggle.commands.test_config import build_environment, resolve_test_config
+from waggle.commands.test_detection import find_packages
+from waggle.errors import WaggleError
+from waggle.sandbox.services.checks import require_usable_services
+from waggle.testrunner.changes.checkout import write_tree
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
+from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.worktree import commits, run_dirs
+
+LOGS = "doctor"
+"""The name of the notes that hold the logs."""
+
+
+def verify_settings(
+    context: Context,
+    content: bytes,
+    options: TestOptions,
+    *,
+    runs_tests: bool = True,
+    may_leave_sandbox: bool = False,
+) -> list[Diagnosis]:
+    """Verify `content` as `.waggle.toml` on the last commit. Problems are findings.
+
+    With `may_leave_sandbox`, failing tests also run outside the sandbox, for comparison.
+    """
+    findings = []
+    try:
+        loaded = policy.parse_policy(content)
+        findings += [
+            make_warning("settings", item, "Check its spelling.") for item in loaded.warnings
+        ]
+        settings = _apply_options(context, loaded.policy, options)
+        if not (settings.tests or settings.slow_tests):
+            message = "no tests were found, so changes are not tested"
+            next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
+            findings.append(make_warning(CODE, message, next_step))
+        elif runs_tests:
+            head = commits.resolve_head_commit(context.cwd_repository)
+            commit = _commit_settings(context, head, content)
+            config = resolve_test_config(context, replace(options, tests=settings.tests), commit)
+            # `waggle apply` can put an agent's commands into the uncommitted file.
+            is_trusted = may_leave_sandbox and commit == head
+            findings += _check_tests(context, config, commit, may_leave_sandbox=is_trusted)
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        findings.append(make_error("settings", error.message, error.next_step))
+    except OSError as error:
+        message = f"the settings were not verified: {error.filename}: {error.strerror}"
+        findings.append(
+            make_error("settings", message, "Fix that, then run `waggle doctor` again.")
+        )
+    return findings
+
+
+def _apply_options(context: Context, settings: WorkPolicy, options: TestOptions) -> WorkPolicy:
+    """Return `settings` with the commands in `options`, and the detected tests if it has none."""
+    setup = options.setup or settings.setup
+    tests = options.tests or settings.tests
+    if not tests:
+        packages = find_packages(context, context.subdirectory, setup)
+        tests = tuple(package.command for package in packages if package.is_run)
+    return replace(settings, tests=tests, setup=setup)
+
+
+def _read_committed_file(context: Context, commit: str) -> bytes:
+    git = commits.open_common_git(context.repository)
+    content = git.run("cat-file", "blob", f"{commit}:{POLICY_FILE}", ok_statuses=(0, 128))
+    return content.replace(b"\r\n", b"\n")
+
+
+def _has_settings(context: Context, commit: str, content: bytes) -> bool:
+    return _read_committed_file(context, commit) == content.replace(b"\r\n", b"\n")
+
+
+def _commit_settings(context: Context, head: str, content: bytes) -> str:
+    """Return `head`, or a commit on no branch that gives it the settings in `content`."""
+    if _has_settings(context, head, content):
+        return head
+    tree = write_tree(context.repository, head, {POLICY_FILE: content or None})
+    return commits.commit_tree(context.repository, tree, head, "Set up waggle")
+
+
+def check_settings_apply(context: Context, content: bytes) -> Diagnoses:
+    """Warn if the last commit, or the target as it was last fetched, lacks these settings."""
+    repository = context.repository
+    git = commits.open_common_git(repository)
+    remote = target.choose_remote(git)
+    saved = load_settings(repository.store_dir) or WorkSettings()
+    branch = saved.onto or target.find_default_branch(repository, remote)
+    next_step = f"Commit it to {branch}."
+    if remote and git.find_commit(f"refs/remotes/{remote}/{branch}"):
+        next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
+        branch = f"{remote}/{branch}"
+    if not _has_settings(context, allow_list.find_head_commit(context) or "HEAD", content):
+        message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
+        yield make_warning("settings", message, next_step)
+    elif not _has_settings(context, branch, content):
+        message = f"your {POLICY_FILE} is not pushed to {branch}, where workers read theirs"
+        yield make_warning("settings", message, next_step)
+
+
+def _check_tests(
+    context: Context, config: TestConfig, commit: str, *, may_leave_sandbox: bool
+) -> Diagnoses:
+    """Run the baseline of `commit`, and report each command and what a worker would do."""
+    test_env = build_environment(context, config)
+    committed_hosts = allow_list.resolve_allowed_hosts(context, config.options.network, None)
+    if committed_hosts is not None:  # an uncommitted file cannot widen the allow-list
+        test_env = test_env.with_allowed_hosts(committed_hosts)
+    require_usable_services(test_env.sandbox)
+    context.emit("testing", "Running the tests on your last commit...")
+    with _open_tests(context, test_env, config) as tests:
+        problem = None
+        try:
+            context.run_async(tests.establish_baseline(commit))
+        except WaggleError as error:
+            if error.code == "interrupted":
+                raise
+            problem = error
+        yield from test_reports.report_baseline(tests, problem)
+    inside = tests.runner.latest_baseline
+    if not may_leave_sandbox or test_env.sandbox.policy.services or inside is None:
+        return  # outside the sandbox, tests could change the data in the user's own servers
+    has_failures = not all(map(config.settings.excuses.is_listed, inside.suite.failing))
+    if has_failures and not any(run.ended.timed_out for run in inside.test_runs):
+        context.emit("testing", "Some failed. Running them in a copy outside the sandbox...")
+        unconfined = replace(config, options=replace(config.options, sandbox="none"))
+        outside_env = build_environment(context, unconfined).with_allowed_hosts(None)
+        with _open_tests(context, outside_env, config) as outside_tests:
+            run_tests = outside_tests.runner.run_tests_with_modified_files
+            outside = context.run_async(run_tests(commit, "outside"))
+        yield from test_reports.compare_with_outside(test_env.sandbox, inside.suite, outside.suite)
+
+
+@contextmanager
+def _open_tests(
+    context: Context, test_env: TestEnvironment, config: TestConfig
+) -> Iterator[QueueTests]:
+    """Yield the queue's tests in a temporary directory, without any result of an earlier run."""
+    os.makedirs(context.worktrees_dir, exist_ok=True)
+    parent = tempfile.mkdtemp(prefix="doctor-", dir=context.worktrees_dir)
+    directory = os.path.join(parent, LOGS)
+    on_setup = partial(context.emit, "testing")
+    try:
+        tests = build_queue_tests(context.space, test_env, config.settings, directory, on_setup)
+        for runner in tests.runners:
+            runner.race_task = LOGS
+            runner.reads_stored_results = False
+        yield tests
+    finally:
+        run_dirs.remove_run_dir(parent)

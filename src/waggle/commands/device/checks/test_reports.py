@@ -1,0 +1,131 @@
+"""Turn the baseline that `doctor` ran into findings."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from waggle.commands.device.checks.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_note,
+    make_ok,
+    make_warning,
+)
+from waggle.errors import WaggleError
+from waggle.sandbox import withheld
+from waggle.sandbox.base import Sandbox
+from waggle.testrunner.runs.output_parser import is_assertion_failure
+from waggle.testrunner.runs.runner import TestRun, parse_run_output
+from waggle.testrunner.suites.excuses import find_isolated_failures, get_test_file
+from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures, find_fixed_tests
+from waggle.utils.text import format_test_names
+from waggle.workqueue.integration.branch_tests import QueueTests
+
+CODE = "sandbox-tests"
+ORDINARY_FAILURES_MAX = 3
+"""More unexcused failures than this in one command suggest a wrong set-up."""
+NAMES_MAX = 3
+LISTED_MAX = 30
+"""The most withheld items that are listed if the output points to none of them."""
+_FIX_HINT = "Correct the settings or the code, then run `waggle doctor` again."
+
+
+def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses:
+    """Report each command, and the `problem` or the warnings with which a worker would start."""
+    for runner in tests.runners:
+        tested = runner.latest_baseline
+        if tested is None:
+            for command in runner.commands:
+                yield make_note(CODE, f"`{command}` did not run", "Fix the error below first.")
+            continue
+        for test_run in tested.test_runs:
+            run = tested.suite.select_command(test_run.command)
+            yield _report_command(tests, test_run, run)
+            yield from _report_skipped_files(test_run, run)
+    if problem is not None:
+        yield make_error(CODE, problem.message, problem.next_step)
+    elif tests.start_error:
+        message = "a worker would start no agent, because a command starts no test"
+        yield make_error(CODE, message, "If a task is the fix: waggle work --allow-failing-target")
+    elif warnings := tests.list_baseline_warnings():
+        yield make_warning(CODE, "a worker would warn:", "\n".join(warnings))
+
+
+def _report_command(tests: QueueTests, test_run: TestRun, run: SuiteRun) -> Diagnosis:
+    status = "timed out" if test_run.ended.timed_out else f"exited with {test_run.ended.exit}"
+    summary = f"`{test_run.command}` {status}: {_format_counts(test_run)}\nlog: {test_run.log}"
+    if not run.failing:
+        return make_ok(CODE, summary)
+    summary += f"\n{parse_run_output(test_run).quote_first_error()}"
+    if run.failing - find_excusable_failures(run, tests.runner.settings.excuses):
+        return make_error(CODE, summary, f"No change is accepted until it passes. {_FIX_HINT}")
+    unexcused = run.failing & tests.unexcused
+    if not unexcused:
+        return make_note(
+            CODE, summary, f"Failing: {format_test_names(sorted(run.failing), NAMES_MAX)}"
+        )
+    next_step = f"Every change to code would need a review. {_FIX_HINT}"
+    if _are_ordinary_failures(tests, test_run, run, unexcused):
+        return make_warning(CODE, summary, next_step)
+    return make_error(CODE, summary, next_step)
+
+
+def _format_counts(test_run: TestRun) -> str:
+    results = test_run.results
+    if results is None:
+        return "it reported no tests"
+    counts = f"{max(0, results.tests - results.fails)} passed, {results.fails} failed"
+    if not results.outcomes:
+        return f"{counts}, according to its output"
+    return f"{counts}, {Counter(results.outcomes.values())['skipped']} skipped"
+
+
+def _are_ordinary_failures(
+    tests: QueueTests, test_run: TestRun, run: SuiteRun, names: frozenset[str]
+) -> bool:
+    """Return whether `names` are a few failed assertions in a suite that otherwise works."""
+    if len(names) > ORDINARY_FAILURES_MAX or test_run.results is None:
+        return False
+    if test_run.results.tests <= test_run.results.fails:
+        return False
+    if tests.test_env.sandbox.policy.services and not names <= find_isolated_failures(run):
+        return False
+    messages = test_run.results.messages
+    output = parse_run_output(test_run).text
+    return all(is_assertion_failure(messages.get(name, output)) for name in names)
+
+
+def _report_skipped_files(test_run: TestRun, run: SuiteRun) -> Diagnoses:
+    """Name the test files in which nothing ran, perhaps for lack of a service or variable."""
+    ran = {get_test_file(name) for name, outcome in run.outcomes.items() if outcome != "skipped"}
+    skipped = sorted({*map(get_test_file, run.outcomes)} - ran)
+    if not skipped:
+        return
+    message = f"every test in {format_test_names(skipped, NAMES_MAX)} was skipped"
+    next_step = "They check no change. Provide what they need, or exclude them in the command."
+    if test_run.failed_connections:
+        yield make_error(CODE, f"{message}, and a connection failed", next_step)
+    else:
+        yield make_warning(CODE, message, next_step)
+
+
+def compare_with_outside(sandbox: Sandbox, inside: SuiteRun, outside: SuiteRun) -> Diagnoses:
+    """Report whether the failures `inside` the `sandbox` also occur `outside` it."""
+    if outside.setup_error:
+        return
+    sandbox_only = sorted(find_fixed_tests(inside, outside))
+    if not sandbox_only:
+        message = "the tests fail both in the sandbox and outside it"
+        yield make_note(CODE, message, "Look for the cause in the settings or the code.")
+        return
+    names = format_test_names(sandbox_only, NAMES_MAX)
+    message = f"this fails in the sandbox but passes outside it: {names}"
+    next_step = (
+        "Grant a path with --readable PATH or --writable PATH, or a local port with --port N."
+    )
+    if items := withheld.find_suspects_in_project(sandbox) or withheld.list_withheld(sandbox):
+        cause, remedy = withheld.format_withheld(items, LISTED_MAX)
+        message += f"; {cause}"
+        next_step += f" {remedy}"
+    yield make_error(CODE, message, next_step)

@@ -1,0 +1,84 @@
+"""Remember on this device which tests have passed on the target, and with which settings.
+
+Only baselines are recorded, because a candidate can make its runner report anything.
+"""
+
+from __future__ import annotations
+
+import os
+from hashlib import blake2b
+
+import msgspec
+from msgspec import Struct
+
+from waggle.testrunner.suites.excuses import find_failures_without_evidence
+from waggle.testrunner.suites.suite_run import SuiteRun, format_command_as_test_name
+from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.worktree import commits
+
+
+class _CommandHistory(Struct, frozen=True, kw_only=True):
+    """What the baselines of one test command have shown."""
+
+    passed: dict[str, frozenset[str]] = {}
+    """The tests that last passed on each tree."""
+    has_machine_sign: bool = False
+    """Whether something in the latest baseline pointed to the machine."""
+
+
+def record_baseline(
+    suite_runner: SuiteRunner, commit: str, command: str, run: SuiteRun, *, has_machine_sign: bool
+) -> None:
+    """Add the result of `command` in `run`, the baseline of `commit`, to the history."""
+    passing = run.select_command(command).passing
+    if not run.commands[command].exit:
+        passing |= {format_command_as_test_name(command)}
+    earlier = _load_history(suite_runner, command).passed
+    passed = {tree: names - passing for tree, names in earlier.items() if names - passing}
+    if passing:
+        tree = commits.get_tree_id(suite_runner.space.repository, commit)
+        passed[tree] = passing.union(passed.get(tree, ()))
+    history = _CommandHistory(passed=passed, has_machine_sign=has_machine_sign)
+    write_cache_file(_get_path(suite_runner, command), msgspec.json.encode(history))
+
+
+def has_ever_passed(suite_runner: SuiteRunner, command: str) -> bool:
+    """Return whether `command`, or one of its tests, has passed here with these settings."""
+    return bool(_load_history(suite_runner, command).passed)
+
+
+def find_unexcused_failures(suite_runner: SuiteRunner, commit: str, run: SuiteRun) -> set[str]:
+    """Return the named failures of `run` that neither `known_failures` nor evidence excuses.
+
+    `commit` is the target. If a test passed on its very tree, only the machine has changed since.
+    """
+    if not run.failing_cases:
+        return set()
+    access = suite_runner.environments.base_env.sandbox.policy
+    current = commits.get_tree_id(suite_runner.space.repository, commit)
+    failures: set[str] = set()
+    for command in run.commands:
+        history = _load_history(suite_runner, command)
+        earlier = [names for tree, names in history.passed.items() if tree != current]
+        failures |= find_failures_without_evidence(
+            run.select_command(command),
+            frozenset().union(*earlier),
+            has_services=bool(access.services or access.ports),
+            has_machine_sign=history.has_machine_sign,
+        )
+    return {name for name in failures if not suite_runner.settings.excuses.is_listed(name)}
+
+
+def _load_history(suite_runner: SuiteRunner, command: str) -> _CommandHistory:
+    return read_cache_file(_get_path(suite_runner, command), _CommandHistory) or _CommandHistory()
+
+
+def _get_path(suite_runner: SuiteRunner, command: str) -> str:
+    sandbox = suite_runner.environments.base_env.sandbox
+    access = sandbox.policy
+    services = access.services and (access.services.declared, access.services.files)
+    grants = (access.ports, access.variables, access.readable)
+    settings = (command, suite_runner.environments.setup_command, sandbox.name, services, grants)
+    digest = blake2b(repr(settings).encode(), digest_size=16).hexdigest()
+    return os.path.join(suite_runner.space.store_dir, "tests", f"passed-{digest}.json")
