@@ -1,7 +1,7 @@
 """Follow a command to the tests, type checks and linters that it runs, without running it.
 
-This compares commands that are spelled differently. It reads shell scripts only approximately, so
-its answers lead to proposals and warnings, and never to a verdict.
+Detection uses this to see which packages a command already tests. It is approximate, so it never
+decides a verdict or whether a step of CI is run.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ CHECK_NAME = re.compile(
     r"(?i)(?<![a-z])(?:\w*tests?|specs?|lint\w*|(?:type)?checks?|types|typing|verify|validate|e2e"
     r"|mypy|tsc|style)(?![a-z])"
 )
-"""Matches the name of a script, target or CI step that checks something."""
+"""Matches the name of a script or target that checks something."""
 _TOKEN = re.compile(
     r"""(?:'[^']*'|"(?:[^"\\]|\\.){0,999}"|\$\([^()]*\)|\$\{\{[^{}]*\}\}|(?!&&)[^;\n()])+|[()]"""
 )
@@ -121,14 +121,6 @@ class CheckTracer:
         for task in expanded:
             directory = join_path(step.directory, task.directory)
             inner = self.trace_script(task.script, directory, depth + 1) if task.script else [plain]
-            if (
-                not inner
-                and checks.BUILD.match(command)
-                and not checks.COMPILES.search(task.script)
-            ):
-                inner = [
-                    Invocation(step=Step(directory, command), tool=task.name)
-                ]  # it only copies
             found += mark_as_checks(inner) if CHECK_NAME.search(task.name) else inner
         return list(dict.fromkeys(found))
 
@@ -155,8 +147,6 @@ class CheckTracer:
         if any(part not in run.step.command for part in checks.VARIANT.findall(check.step.command)):
             return False
         here, there = run.step.directory, check.step.directory
-        if "$" in here or "$" in there:  # known only when it runs
-            return True
         if run.paths:
             is_whole = path == here and _USUAL_TARGETS & set(map(posixpath.basename, run.paths))
             return bool(is_whole) or any(is_within(path, named) for named in run.paths)

@@ -30,7 +30,7 @@ from waggle.testrunner.discovery.check_trace import (
 from waggle.testrunner.discovery.ci_workflows import CiJob, CiStep
 from waggle.testrunner.discovery.containers import list_job_containers
 from waggle.testrunner.discovery.detect import PackageTests
-from waggle.testrunner.ecosystems.inspection import checks, tasks
+from waggle.testrunner.ecosystems.inspection import checks
 from waggle.testrunner.ecosystems.project_files import Project
 
 DIRECTORY_CHARS_MAX = 200
@@ -93,9 +93,7 @@ def propose_tests(
     running = [item for command in (*tests, *slow_tests) for item in tracer.trace_script(command)]
     proposed, setup_steps = list(tests), list[Step]()
     unrun: dict[UnrunCheck, list[Invocation]] = {}
-    declared = list(_list_ci_checks(tracer, services)) or list(
-        _list_declared_checks(tracer, packages)
-    )
+    declared = list(_list_ci_checks(tracer, services))
     for check in (*_list_package_checks(tracer, packages, has_tests=bool(tests)), *declared):
         obstacle = _find_obstacle(project, check)
         if not check.invocations or not tracer.is_covered(check.invocations, running + prepared):
@@ -187,23 +185,6 @@ def _list_package_checks(
             )
 
 
-def _list_declared_checks(
-    tracer: CheckTracer, packages: Sequence[PackageTests]
-) -> Iterator[_Check]:
-    for directory in dict.fromkeys(["", *(package.directory for package in packages)]):
-        for file, name, command in tasks.list_declared_tasks(tracer.project.enter(directory)):
-            if CHECK_NAME.search(name) and not _CHANGES_OR_WAITS.search(name):
-                job = CiJob(file=join_path(directory, file))
-                found = _list_step_checks(tracer, job, CiStep(script=command, directory=directory))
-                yield from (check for check in found if not _changes_files(check))
-
-
-def _changes_files(check: _Check) -> bool:
-    return any(
-        re.search(r"--(?:fix|write|watch)\b", item.step.command) for item in check.invocations
-    )
-
-
 def _list_ci_checks(tracer: CheckTracer, services: Collection[str | int]) -> Iterator[_Check]:
     """Yield the checks of every job. A build is the setup of later tests, or else a check."""
     for job in islice(ci_workflows.read_jobs(tracer.project), STEPS_MAX):
@@ -255,9 +236,7 @@ def _list_step_checks(tracer: CheckTracer, job: CiJob, ci_step: CiStep) -> Itera
             tracer.trace_step(Step(directory, re.sub(r"\W|action", " ", action)))
         )
         yield _Check(step=step, source=job.file, invocations=needed, obstacle="it is a CI action")
-    steps = [
-        item for step in split_script(script, directory) for item in _inline_tasks(tracer, step)
-    ]
+    steps = list(split_script(script, directory))
     is_unknown_check = _ONLY_A_CHECK.fullmatch(ci_step.name) and not any(
         item.is_check for step in steps for item in tracer.trace_step(step)
     )
@@ -273,10 +252,3 @@ def _list_step_checks(tracer: CheckTracer, job: CiJob, ci_step: CiStep) -> Itera
                 variables=ci_step.variables,
                 obstacle="it is part of a longer script" if _CONTROL_FLOW.search(script) else "",
             )
-
-
-def _inline_tasks(tracer: CheckTracer, step: Step) -> list[Step]:
-    """Return the commands of the tasks that `step` runs if their runner needs the network."""
-    if not tasks.ENVIRONMENT_BUILDER.search(step.command):
-        return [step]
-    return [item.step for item in tracer.trace_step(step)]

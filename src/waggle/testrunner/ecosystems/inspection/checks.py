@@ -78,8 +78,6 @@ BUILD = re.compile(
     r"|(?:(?:ba)?sh )?\S*(?:build|compile|generate)\S*\.sh\b)"
 )
 """A command that produces files that tests may need."""
-COMPILES = re.compile(r"\b(?:go|cargo) build\b")
-"""A build that the test runner does by itself."""
 DATABASE_CLIENT = re.compile(r"[\s!({]*(?:psql|mysql|redis-cli)\s")
 NEEDS_CONTAINER = re.compile(r"\b(?:docker|podman)\b")
 NEEDS_DOWNLOAD = re.compile(r"\b(?:uvx|pipx|dlx|pre-commit|prek|tox|nox)\b")
