@@ -70,8 +70,7 @@ class Project:
     def check_change(self, suite_runner: SuiteRunner, path: str) -> visibility.Visibility:
         async def check() -> visibility.Visibility:
             suite = (await suite_runner.test_commit(self.commit, "own")).suite
-            reads = {command: result.reads for command, result in suite.commands.items()}
-            return await visibility.check_change_was_seen(suite_runner, self.commit, reads, [path])
+            return await visibility.check_change_was_seen(suite_runner, self.commit, suite, [path])
 
         return asyncio.run(check())
 
@@ -154,6 +153,29 @@ def test_unread_tests_need_review_but_unused_output_does_not(project: Project) -
     assert project.check_change(suite_runner, "unused.py") == visibility.Visibility(
         caveats=("no test loaded unused.py",)
     )
+
+
+@pytest.mark.parametrize(
+    ("commands", "is_held"),
+    [
+        ((*UNITTEST.commands, "cksum web/*"), True),
+        ((f"{UNITTEST.commands[0]} && cksum web/*",), True),
+        ((*UNITTEST.commands, "python3 -B web/test_app.py"), False),
+    ],
+)
+def test_an_unknown_tool_that_only_reads_tests_does_not_test_their_package(
+    project: Project, commands: tuple[str, ...], *, is_held: bool
+) -> None:
+    files = {
+        "test_cart.py": write_tests(),
+        "web/pyproject.toml": "",
+        "web/app.py": "ONE = 1\n",
+        "web/test_app.py": "import app\ndef test_one(): assert app.ONE\ntest_one()\n",
+    }
+    suite_runner = project.open_runner(files, Settings(commands=commands))
+    assert not project.check_change(suite_runner, "cart.py").review_reason
+    assert project.count_runs() == 1
+    assert bool(project.check_change(suite_runner, "web/app.py").review_reason) == is_held
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import Struct
 
@@ -97,10 +97,10 @@ class PackageLayout:
             for path in classifier.paths
             if posixpath.basename(path) in MARKERS and not _is_harness_marker(path)
         }
-        self._tests: dict[str, list[str]] = defaultdict(list)
+        self._code: dict[str, list[str]] = defaultdict(list)
         for path in sorted(classifier.paths):
-            if has_source_suffix(path) and is_test_path(path) and not is_test_data(path):
-                self._tests[self.find_package(path)].append(path)
+            if has_source_suffix(path):
+                self._code[self.find_package(path)].append(path)
 
     def find_package(self, path: str) -> str:
         """Return the directory of the innermost package that contains `path`; the root is ""."""
@@ -111,16 +111,24 @@ class PackageLayout:
         is_work = self._classifier.is_candidate_work
         return sorted(path for path in paths if has_source_suffix(path) and is_work(path))
 
-    def find_unread_tests(self, reads: FileReads, sources: Iterable[str]) -> dict[str, list[str]]:
-        """Return the test files by package, where none in the language of `sources` was read."""
+    def group_by_tests(
+        self, reads: FileReads, sources: Iterable[str]
+    ) -> Iterator[tuple[str, list[str], list[str]]]:
+        """Yield each package of `sources`, with its tests and all its code in their language."""
         groups = {
             (self.find_package(path), _find_language_suffixes(path))
             for path in sources
             if not (path in reads.tracked and _may_contain_tests(path))
         }
-        unread: dict[str, list[str]] = {}
         for package, suffixes in sorted(groups):
-            tests = [path for path in self._tests[package] if path.endswith(suffixes)]
+            code = [path for path in self._code[package] if path.endswith(suffixes)]
+            tests = [path for path in code if is_test_path(path) and not is_test_data(path)]
+            yield package, tests, code
+
+    def find_unread_tests(self, reads: FileReads, sources: Iterable[str]) -> dict[str, list[str]]:
+        """Return the test files by package, where none in the language of `sources` was read."""
+        unread: dict[str, list[str]] = {}
+        for package, tests, _ in self.group_by_tests(reads, sources):
             if tests and reads.tracked.isdisjoint(tests):
                 unread.setdefault(package, []).extend(tests)
         return unread

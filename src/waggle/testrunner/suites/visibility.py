@@ -18,6 +18,7 @@ from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.build_output import find_build_commands
+from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs.read_observer import iter_output_files
 from waggle.testrunner.runs.reads import (
@@ -69,6 +70,8 @@ class _Confirmations:
     def __init__(self) -> None:
         self.lock = asyncio.Lock()
         self.commands_using_sources: set[str] = set()
+        self.running_tests: set[tuple[str, ...]] = set()
+        """The test files of each package whose code a command was shown to need."""
         self.used_outputs: list[frozenset[str]] = []
         """Groups of build output, of each of which the tests use at least one."""
         self.unused_outputs: set[str] = set()
@@ -80,10 +83,11 @@ _CONFIRMATIONS = weakref.WeakKeyDictionary[SuiteRunner, _Confirmations]()
 async def check_change_was_seen(
     suite_runner: SuiteRunner,
     commit: str,
-    reads: Mapping[str, Sequence[FileReads | None]],
+    suite: SuiteRun,
     changed_paths: Collection[str],
 ) -> Visibility:
-    """Return what `reads`, by command, say about the `changed_paths` of the tested `commit`."""
+    """Return what the reads of `suite`, a run of `commit`, say about its `changed_paths`."""
+    reads = _get_reads(suite)
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(changed_paths)
     if not sources or not any(map(claims_to_run_code, reads)):
@@ -94,6 +98,7 @@ async def check_change_was_seen(
         label = f"no test loaded {format_truncated_list(unread, NAMES_MAX)}"
         reason = await tree.explain_review(observed, sources)
         was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(observed, sources))
+        reason = reason or await tree.explain_untested_package(suite, observed, sources)
         caveats = (label,) if unread else ()
         return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
     # Candidates that are layered over a shared checkout cannot be observed, but their base was.
@@ -101,6 +106,8 @@ async def check_change_was_seen(
     base = suite_runner.find_cached_result(shared.base) if shared else None
     base_reads = _merge_test_reads(_get_reads(base.suite)) if base else None
     reason = await tree.explain_review(base_reads, sources) if base_reads else ""
+    if base_reads and not reason:
+        reason = await tree.explain_untested_package(suite, base_reads, sources)
     return Visibility(review_reason=reason, caveats=(UNOBSERVED_CAVEAT,))
 
 
@@ -206,17 +213,60 @@ class _ObservedTree:
 
     def describe_unread_tests(self, reads: FileReads, sources: Sequence[str]) -> list[str]:
         """Return a clause for each package of `sources` whose tests no command read."""
-        slow_commands = self._runner.settings.slow_commands
         return [
             f"no test command read the tests in {package or '.'}/ "
             f"({format_truncated_list(tests, 1)})"
             for package, tests in self.layout.find_unread_tests(reads, sources).items()
-            if not any(package in command for command in slow_commands)
-            and any(
-                _TEST_DECLARATION.search(self.files.read_text(path))
-                for path in tests[:TEST_FILES_READ_MAX]
-            )
+            if self._are_expected_to_run(package, tests)
         ]
+
+    def _are_expected_to_run(self, package: str, tests: Sequence[str]) -> bool:
+        """Return whether the files `tests` declare tests that are not left to a slow command."""
+        if any(package in command for command in self._runner.settings.slow_commands):
+            return False
+        texts = map(self.files.read_text, tests[:TEST_FILES_READ_MAX])
+        return any(map(_TEST_DECLARATION.search, texts))
+
+    async def explain_untested_package(
+        self, suite: SuiteRun, reads: FileReads, sources: Sequence[str]
+    ) -> str:
+        """Return a clause if the tests of a package of `sources` were read but not run, or "".
+
+        Any unknown tool may read them. So either one of them was reported, or a command must get
+        worse without the package's code. Unlike a corrupt file, an empty one passes most linters.
+        """
+        known = self.confirmations.running_tests
+        rebuilt = set(map(self.layout.find_package, reads.from_setup))
+        for package, tests, code in self.layout.group_by_tests(reads, sources):
+            if package in rebuilt or tuple(tests) in known:
+                continue
+            is_reported = await asyncio.to_thread(self._has_reported_test, suite, tests)
+            if is_reported or not self._are_expected_to_run(package, tests):
+                continue
+            files = dict.fromkeys(self.layout.select_sources(code), b"")
+            emptied = await self._runner.run_tests_with_modified_files(
+                self._commit, "confirm", files, commands=list(suite.commands)
+            )
+            if emptied.suite.setup_error or not _has_worse_command(suite, emptied.suite):
+                return (
+                    f"no test command reported the tests in {package or '.'}/ "
+                    f"({format_truncated_list(tests, 1)}) or failed with its source files emptied"
+                )
+            known.add(tuple(tests))
+        return ""
+
+    def _has_reported_test(self, suite: SuiteRun, tests: Sequence[str]) -> bool:
+        """Return whether a command both read one of the files `tests` and named a test in it."""
+        for result in suite.commands.values():
+            names = "\n".join(result.results.outcomes)
+            last_words = set(re.findall(r"(?m)\b\w+$", names))
+            reads = merge_reads(result.reads)
+            read_tests = [path for path in tests if reads is None or path in reads.tracked]
+            for path in read_tests[:TEST_FILES_READ_MAX]:
+                words = re.findall(r"\w+", self.files.read_text(path))
+                if has_reported_tests_in_file(path, names) and last_words.intersection(words):
+                    return True
+        return False
 
     def is_meant_to_test(
         self, command: str, reads: FileReads | None, sources: Iterable[str]
@@ -273,11 +323,7 @@ class _ObservedTree:
         if not corrupted.failing:
             return False
         intact = (await self._runner.test_commit(self._commit, "confirm")).suite
-        return any(
-            _is_worse(result, corrupted.commands[command])
-            for command, result in intact.commands.items()
-            if claims_to_run_code(command)
-        )
+        return _has_worse_command(intact, corrupted)
 
     def may_test_setup_output(self, reads: FileReads | None, sources: Iterable[str]) -> bool:
         """Return whether a command works in the checkout, on what the setup builds from `sources`.
@@ -320,6 +366,14 @@ def _merge_test_reads(reads: Mapping[str, Sequence[FileReads | None]]) -> FileRe
 def _describe_old_output(outputs: Collection[str]) -> str:
     names = format_truncated_list(outputs, NAMES_MAX)
     return f"the tests use build output from your checkout that was not rebuilt ({names})"
+
+
+def _has_worse_command(intact: SuiteRun, corrupted: SuiteRun) -> bool:
+    return any(
+        _is_worse(result, corrupted.commands[command])
+        for command, result in intact.commands.items()
+        if claims_to_run_code(command)
+    )
 
 
 def _is_worse(intact: CommandResult, corrupted: CommandResult) -> bool:

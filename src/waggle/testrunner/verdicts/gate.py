@@ -190,9 +190,8 @@ class _GateRuns:
                 return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, *caveat))
             return replace(evidence, fooled_tests=self.mutation.fooled_tests)
         if request.run == "reads":
-            reads = {name: result.reads for name, result in evidence.runs["own"].commands.items()}
             seen = await check_change_was_seen(
-                self.suite_runner, self.commit, reads, evidence.change.code
+                self.suite_runner, self.commit, evidence.runs["own"], evidence.change.code
             )
             caveats = (*seen.caveats, *evidence.caveats)
             return replace(
