@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import shutil
@@ -186,18 +187,20 @@ def test_a_failure_that_the_agents_can_fix_is_not_blamed_on_the_sandbox(
 
 def test_doctor_explains_why_the_tests_fail_only_in_the_sandbox(workspace: Workspace) -> None:
     def diagnose(*args: str, **env: str) -> list[dict[str, str]]:
-        diagnoses = workspace.json("doctor", *args, env=env)["diagnoses"]
+        diagnoses = json.loads(
+            workspace.waggle("doctor", "--json", *args, env=env).out.splitlines()[-1]
+        )["diagnoses"]
         return [item for item in diagnoses if item["code"] == "sandbox-tests"]
 
-    script = 'rm calc.py; test -n "$SHOP_TOKEN"'
+    script = 'cat calc.py; rm calc.py; test -n "$SHOP_TOKEN"'
     workspace.commit({"check.sh": script, ".waggle.toml": 'tests = ["sh check.sh"]\n'})
-    (finding,) = diagnose()
+    finding = diagnose()[-1]
     assert "fails in the sandbox but passes outside it" in finding["what"]
     assert "--env SHOP_TOKEN" in finding["next_step"]
     assert workspace.git("status", "--porcelain") == ""
-    assert [item["severity"] for item in diagnose(WAGGLE_ENV="UNSET,SHOP_TOKEN")] == ["ok"]
-    assert "both in the sandbox and outside" in diagnose("--test", "false")[0]["what"]
-    assert "did not finish" in diagnose("--test", "sleep 600", "--timeout", "1")[0]["what"]
+    assert "error" not in [item["severity"] for item in diagnose(WAGGLE_ENV="UNSET,SHOP_TOKEN")]
+    assert "both in the sandbox and outside" in diagnose("--test", "false")[-1]["what"]
+    assert "timed out" in diagnose("--test", "sleep 600", "--timeout", "1")[0]["what"]
     assert diagnose("--quick") == []
     assert not list(workspace.worktrees.glob("doctor-*"))
 

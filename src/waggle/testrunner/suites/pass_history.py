@@ -78,7 +78,7 @@ def _get_path(suite_runner: SuiteRunner, command: str) -> str:
     sandbox = suite_runner.environments.base_env.sandbox
     access = sandbox.policy
     services = access.services and (access.services.declared, access.services.files)
-    grants = (access.ports, access.variables, access.readable)
+    grants = (access.ports, access.variables, access.readable, access.env_key)
     settings = (command, suite_runner.environments.setup_command, sandbox.name, services, grants)
     digest = blake2b(repr(settings).encode(), digest_size=16).hexdigest()
     return os.path.join(suite_runner.space.store_dir, "tests", f"passed-{digest}.json")

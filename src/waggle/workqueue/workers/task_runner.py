@@ -31,7 +31,7 @@ from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
-from waggle.ranking.verdicts import format_verdict
+from waggle.ranking.verdicts import Verdict, format_verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -288,6 +288,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 message = f"{event.message or description} {note}".strip()
                 event = replace(event, message=message or None)
             elif event.event == "ended" and verdict is not None:
+                if verdict.is_accepted and verdict.unexcused_failures:
+                    reason = "tests that fail on the target could not check it"
+                    verdict = Verdict(kind="needs_review", reason=reason)
                 message = event.message or format_verdict(verdict)
                 event = replace(event, verdict=verdict.kind, message=message)
             self.listen(event)
