@@ -58,7 +58,7 @@ def warn_about_local_servers(context: Context, sandbox: Sandbox) -> None:
         peers = [item for item in found if item.kind == kind]
         table: Table = {"run": "COMMAND", "port": max(port, PORT_MIN)}
         if finder and kind:
-            table = finder.build_table(server, peers, [item for _, item in named[port]])
+            table = finder.build_table(server, [item for _, item in named[port]])
         is_only = kind and len(peers) == 1 and not sandbox.policy.services
         header = f"services.{kind}" if is_only else f"services.{kind or 'server'}-{port}"
         close = f"remove {port} from --port and `ports`, " if port in sandbox.policy.ports else ""

@@ -22,7 +22,7 @@ class ProposedTests(Model, frozen=True, kw_only=True):
 
 
 class ProposedServices(Model, frozen=True, kw_only=True):
-    """The `[services]` and `[try]` tables that the project's files suggest and that it lacks."""
+    """The `[services]` tables that the project's files suggest and that it lacks."""
 
     toml: str = ""
     """The tables for the end of .waggle.toml; empty if there are none."""

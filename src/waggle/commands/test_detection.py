@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+import os
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
 
+from msgspec import structs
+
+from waggle.commands.allow_list import read_checkout_file
 from waggle.commands.context import Context
-from waggle.commands.proposed_tests import EDIT_HINT, ProposedTests
+from waggle.commands.proposed_tests import ProposedTests
 from waggle.errors import WaggleError
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
+from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck
 from waggle.testrunner.discovery.detect import (
     PackageTests,
     find_package_tests,
     suggest_build_options,
 )
-from waggle.testrunner.discovery.proposal import UnrunCheck, propose_tests
+from waggle.testrunner.discovery.proposal import Proposal, propose_tests
+from waggle.testrunner.discovery.step_matching import list_relevant_variables, summarize_step
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.workqueue.settings import policy
@@ -22,6 +29,8 @@ from waggle.worktree import commits
 
 LISTED_MAX = 6
 """Maximum number of checks that one warning names."""
+DETAILED_MAX = 25
+"""With more steps that are not run, `init` has one line for each job."""
 
 
 def detect_test_commands(
@@ -70,82 +79,110 @@ def read_committed_policy(context: Context) -> policy.WorkPolicy:
         return policy.WorkPolicy()
 
 
+def read_checkout_policy(context: Context) -> policy.WorkPolicy:
+    """Return the settings in the working tree, or the committed ones if those are invalid."""
+    try:
+        return policy.parse_policy(read_checkout_file(context)).policy
+    except (WaggleError, OSError):  # a run will report it
+        return read_committed_policy(context)
+
+
 def list_service_keys(settings: policy.WorkPolicy) -> set[str | int]:
-    """Return the port and the kind, or else the name, of each service in `settings`."""
-    services = settings.services.items()
-    return {key for name, item in services for key in (item.kind or name, item.usual_port)}
+    """Return each service's port, its kind or else its name, and `$NAME` for its variables."""
+    keys: set[str | int] = set()
+    for name, service in settings.services.items():
+        keys |= {service.kind or name, service.usual_port, *(f"${key}" for key in service.env)}
+    return keys
+
+
+def build_proposal(
+    context: Context, settings: policy.WorkPolicy, services: Collection[str | int] = ()
+) -> Proposal:
+    """Return the state of each check under `settings`, or under the detected tests if it has none.
+
+    `services` are the `list_service_keys` of services that are about to be declared.
+    """
+    packages = find_packages(context, "", settings.setup)
+    tests = settings.tests or [package.command for package in packages if package.is_run]
+    inits = [item.init for item in settings.services.values() if item.init and item.init_for_tests]
+    current = CheckSettings(
+        tests=tuple(command for command in tests if command not in settings.slow_tests),
+        setup=settings.setup,
+        other_commands=(*settings.slow_tests, *inits),
+        env=settings.env,
+        skipped=settings.skipped,
+        services={*services, *list_service_keys(settings)},
+    )
+    project = Project(context.repository.work_tree or os.devnull, context.environ)
+    return propose_tests(project, packages, current, policy.COMMANDS_MAX)
 
 
 def propose_test_settings(
-    context: Context,
-    commands: Sequence[str] | None = None,
-    setup: str | None = None,
-    services: Collection[str | int] = (),
+    context: Context, services: Collection[str | int] = ()
 ) -> ProposedTests | None:
-    """Return the settings that add the project's other checks to `commands` and `setup`.
-
-    Both default to what a run would use. `services` are the kinds, names and ports of those that
-    are about to be declared. Return None in a bare repository.
-    """
-    root = context.repository.work_tree
-    if root is None:
+    """Return the settings that add the project's other checks, or None in a bare repository."""
+    if context.repository.work_tree is None:
         return None
-    configured = read_committed_policy(context)
-    setup = setup or configured.setup
-    packages = find_packages(context, "", setup)
-    if commands is None:
-        commands = configured.tests or [package.command for package in packages if package.is_run]
-    tests = tuple(command for command in commands if command not in configured.slow_tests)
-    proposal = propose_tests(
-        Project(root, context.environ),
-        packages,
-        tests=tests,
-        setup=setup,
-        slow_tests=configured.slow_tests,
-        services={*services, *list_service_keys(configured)},
-        commands_max=policy.COMMANDS_MAX,
-    )
-    added = tuple(_describe_check(check) for check in proposal.unrun if not check.obstacle)
-    changes = {"tests": proposal.tests} if added else {}
-    changed_setup = {"setup": proposal.setup} if proposal.setup != setup else {}
+    configured = read_checkout_policy(context)
+    proposal = build_proposal(context, configured, services)
+    unrun = [check for check in proposal.checks if check.state == "not run"]
+    added = tuple(describe_check(check) for check in unrun if not check.reason)
+    changes: dict[str, object] = {}
+    if added:
+        changes["tests"] = proposal.settings.tests
+    if proposal.settings.setup != configured.setup:
+        changes["setup"] = proposal.settings.setup
     return ProposedTests(
-        tests=proposal.tests,
-        setup=proposal.setup,
+        tests=proposal.settings.tests,
+        setup=proposal.settings.setup,
         toml="".join(  # JSON's strings and lists are also TOML's
-            f"{name} = {json.dumps(value, ensure_ascii=False)}\n"
-            for name, value in {**changes, **changed_setup}.items()
+            f"{name} = {json.dumps(value, ensure_ascii=False)}\n" for name, value in changes.items()
         ),
         added=added,
-        untranslated=tuple(_describe_check(check) for check in proposal.unrun if check.obstacle),
+        untranslated=tuple(_describe_checks([check for check in unrun if check.reason])),
     )
 
 
-def _describe_check(check: UnrunCheck) -> str:
-    details = sanitize_line("; ".join(filter(None, (check.source, check.obstacle))))
-    return f"`{sanitize_line(check.name, 100)}` ({details})"
+def describe_check(check: ProjectCheck) -> str:
+    """Return the key of a check that is not run, what it does, and why it is not proposed."""
+    step = check.step
+    parts = [f'"{check.keys[-1]}"']
+    if (summary := summarize_step(step)) not in check.name:
+        parts.append(f"`{sanitize_line(summary, 100)}`")
+    if step.script and step.directory:
+        parts.append(f"in {sanitize_line(step.directory)}")
+    if step.script and (variables := dict(list_relevant_variables(step.variables))):
+        parts.append(f"with {format_truncated_list(variables, 3)}")
+    if check.reason:
+        parts.append(f"({sanitize_line(check.reason)})")
+    return " ".join(parts)
 
 
-def describe_unrun_checks(proposal: ProposedTests | None) -> list[tuple[str, str]]:
-    """Return a warning and its next step for the checks that can be added, and for the others."""
-    if proposal is None:
-        return []
-    groups = (
-        (proposal.added, f"To change that, {EDIT_HINT}:\n{proposal.toml.rstrip()}"),
-        (proposal.untranslated, f"Add an equivalent command to `tests` in {policy.POLICY_FILE}."),
-    )
-    return [(_format_unrun_checks(names), next_step) for names, next_step in groups if names]
+def _describe_checks(checks: Sequence[ProjectCheck]) -> Iterator[str]:
+    for job, group in groupby(checks, lambda check: check.job_key):
+        steps = list(group)
+        if len(checks) > DETAILED_MAX and len(steps) > 1:
+            yield f'"{job}": {"; ".join(step.name for step in steps)}'
+        else:
+            yield from map(describe_check, steps)
 
 
-def _format_unrun_checks(names: Sequence[str]) -> str:
-    listed = format_truncated_list(names, LISTED_MAX, 300)
-    return f"waggle does not run {format_count(len(names), 'check')} of this project: {listed}"
+def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
+    """Return one line about the `checks` that are not run."""
+    listed = format_truncated_list([check.keys[-1] for check in checks], 3)
+    return f"waggle does not run {format_count(len(checks), 'step')} of this project's checks: {listed}"
 
 
 def announce_unrun_checks(
     context: Context, commands: Sequence[str], setup: str | None = None
 ) -> None:
-    """Warn about the project's checks that neither the test `commands` nor `setup` run."""
-    proposal = propose_test_settings(context, commands, setup)
-    for message, next_step in describe_unrun_checks(proposal):
-        for line in (message, *next_step.splitlines()):  # an event is shown on one line
-            context.emit("warning", line)
+    """Print one line if a check is neither skipped nor run by the test `commands` or `setup`."""
+    settings = structs.replace(
+        read_committed_policy(context),
+        tests=tuple(commands) or ("",),  # a run without tests does not run the detected ones
+        slow_tests=(),
+        setup=setup,
+    )
+    checks = build_proposal(context, settings).checks
+    if unrun := [check for check in checks if check.state == "not run"]:
+        context.emit("warning", f"{summarize_unrun_checks(unrun)}; see `waggle doctor --quick`")

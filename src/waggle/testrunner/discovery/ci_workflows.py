@@ -1,86 +1,140 @@
-"""Read the jobs that GitHub Actions, Gitea, Forgejo and GitLab CI run for a proposed change.
+"""List every step that a project's CI may run for a change.
 
-The files are untrusted. Nothing in them is evaluated, and a malformed part counts as empty.
+GitHub Actions, Gitea, Forgejo and GitLab CI are parsed. The files are untrusted, and nothing in
+them is evaluated. Whatever is not understood becomes an `unread` step, so nothing is dropped.
 """
 
 from __future__ import annotations
 
-import glob
 import re
-import shlex
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.servers import is_address_variable
 from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
-FILES_MAX = 50
-ITEMS_MAX = 200
-"""Maximum number of jobs in a file, and of steps in a job. An alias can repeat a list cheaply."""
-EXTENDS_MAX = 11
-"""GitLab's limit on jobs that extend one another."""
+FILES_MAX = 100
+"""Maximum number of workflows, and of included files, that are parsed."""
+ITEMS_MAX = 500
+"""Maximum length of a list or mapping. An alias can repeat one cheaply."""
+EXPANDED_CHARS_MAX = 1_000_000
+"""Maximum size of the steps of one workflow, with everything that they inherit."""
+EXTENDS_MAX = 100
+"""Maximum number of tables that one table inherits from."""
+DEFAULT_SHELL = "bash -e"
+_SHELLS = {"": DEFAULT_SHELL, "bash": "bash -eo pipefail", "sh": "sh -e"}
 _WORKFLOW_GLOBS = [f".{forge}/workflows/*.y*ml" for forge in ("github", "gitea", "forgejo")]
 _GITLAB_FILE = ".gitlab-ci.yml"
-_CHANGE_EVENTS = frozenset(("push", "pull_request", "merge_group", "workflow_call"))
+_PRE_COMMIT_FILE = ".pre-commit-config.yaml"
+_OTHER_SYSTEMS = """
+    .circleci/*.y*ml Jenkinsfile* */Jenkinsfile* .jenkins .travis.y*ml *azure-pipeline*
+    */azure-pipeline* .azure*/**/*.y*ml .pipelines *buildkite .buildkite.y*ml buildkite.y*ml
+    .woodpecker* .drone* .cirrus.* *appveyor.y*ml bitbucket-pipelines.y*ml .semaphore .teamcity
+    .build.y*ml .builds *cloudbuild*.y*ml buildspec*.y*ml .zuul* zuul.* .tekton .taskcluster.y*ml
+    .prow* .evergreen* bitrise.y*ml codemagic.y*ml codefresh.y*ml .harness bamboo-specs
+    wercker.y*ml .scrutinizer.y*ml .styleci.y*ml .packit.y*ml .gitlab-ci.yaml .tangled/workflows
+"""
+"""Globs of the files and directories of CI systems that are named, but not parsed."""
+_UNRELATED_EVENT = re.compile(
+    r"schedule|workflow_dispatch|release|issues|discussion\w*|label|milestone|delete|fork|watch"
+)
+_GITLAB_SETTING = re.compile(
+    r"\..*|default|include|stages|variables|workflow|image|services|cache|(?:before|after)_script"
+)
+_UNCONDITIONAL = re.compile(r"(?:[${} |]|always\(\)|! ?cancelled\(\)|success\(\))*")
+_UNKNOWN_VALUE = "${{ unknown }}"
 
 
 class CiStep(Struct, frozen=True, kw_only=True):
-    """A shell script or an action."""
+    """A shell script, an action, or a part of the configuration that was not read."""
 
     name: str = ""
     script: str = ""
     action: str = ""
+    shell: str = DEFAULT_SHELL
     directory: str = ""
-    variables: str = ""
-    """The assignments to put before a command, as far as their values are literal."""
+    variables: dict[str, str] = {}
+    unread: str = ""
+    """Why waggle cannot tell what the step does, or ""."""
+    is_conditional: bool = False
+    """Whether CI may leave it out or ignore its failure, or runs it on another system."""
 
 
 class CiJob(Struct, frozen=True, kw_only=True):
-    """Steps that run one after another. An unreadable file counts as one job without steps."""
+    """Steps that run one after another. A job without a name stands for its whole file."""
 
     file: str
     name: str = ""
-    steps: tuple[CiStep, ...] = ()
+    steps: tuple[CiStep, ...]
     services: dict[str, dict[str, Any]] = {}
     """The containers that CI starts for it, in the form of a compose file's services."""
-    variables: dict[str, str] = {}
-    is_unreadable: bool = False
 
 
 def read_jobs(project: Project) -> Iterator[CiJob]:
-    """Yield the jobs whose failure would reject a change."""
-    for file in find_files(project, (*_WORKFLOW_GLOBS, _GITLAB_FILE)):
-        document = read_yaml(project, file)
-        if document is None:
-            yield CiJob(file=file, is_unreadable=True)
-        elif file == _GITLAB_FILE:
-            yield from _list_gitlab_jobs(project, document)
-        elif _runs_for_changes(document.get("on")):
-            yield from _list_workflow_jobs(file, document)
+    """Yield all jobs, except those of workflows that are known not to run for a change."""
+    for index, file in enumerate(find_files(project, (*_WORKFLOW_GLOBS, _GITLAB_FILE))):
+        try:
+            yield from _read_pipeline(project, file, index)
+        except ValueError as error:
+            yield _make_unread_job(file, "", str(error))
+    for file in find_files(project, _OTHER_SYSTEMS.split()):
+        yield _make_unread_job(file, "", "waggle does not read this CI system")
+    if project.find_existing(_PRE_COMMIT_FILE):  # pre-commit.ci needs no other file
+        yield CiJob(file=_PRE_COMMIT_FILE, steps=(CiStep(script="pre-commit run --all-files"),))
+
+
+def _make_unread_job(file: str, name: str, reason: str) -> CiJob:
+    return CiJob(file=file, name=name, steps=(CiStep(unread=reason),))
+
+
+def _read_pipeline(project: Project, file: str, files_read: int) -> list[CiJob]:
+    """Return the jobs in `file`, or raise ValueError."""
+    document = _read_document(project, file, files_read)
+    if file == _GITLAB_FILE:
+        found = _list_gitlab_jobs(project, document)
+    else:
+        found = _list_workflow_jobs(file, document)
+    jobs = []
+    size = 0
+    for job in found:
+        for step in job.steps:
+            size += len(repr(step))
+            _require_at_most(size, EXPANDED_CHARS_MAX)
+        jobs.append(job)
+    return jobs
+
+
+def _read_document(project: Project, file: str, files_read: int) -> dict[str, Any]:
+    if files_read >= FILES_MAX:
+        raise ValueError(f"waggle reads at most {FILES_MAX} files")
+    # The parser drops tags, which would make a reference look like a list of commands.
+    text = re.sub(r"!reference\s*\[[^][]*\]", "'!reference'", project.read_text(file))
+    if document := parse_yaml(text):
+        return document
+    raise ValueError("waggle found no settings in it")
+
+
+def _require_at_most(size: int, limit: int) -> None:
+    if size > limit:
+        raise ValueError("it exceeds waggle's limits on the size of a workflow")
 
 
 def find_files(project: Project, patterns: Iterable[str]) -> list[str]:
-    """Return the files in `project` that match the glob `patterns`."""
-    inside = (item for item in patterns if item.isprintable() and ".." not in item)
-    files = {name for item in inside for name in glob.glob(item, root_dir=project.root)}
-    return sorted(files)[:FILES_MAX]
-
-
-def read_yaml(project: Project, file: str) -> dict[str, Any] | None:
-    """Return the last document in `file`, or None if it is too large or malformed."""
-    try:
-        return parse_yaml(project.read_text(file))
-    except ValueError:  # the caller names the file
-        return None
+    """Return the paths in `project` that match the glob `patterns`."""
+    root = Path(project.root)
+    paths = (path for pattern in patterns if ".." not in pattern for path in root.glob(pattern))
+    return sorted({str(path.relative_to(root)) for path in paths})
 
 
 def as_list(value: object) -> list[Any]:
-    """Return the first items of a list. Any other value counts as its only item."""
-    return value[:ITEMS_MAX] if isinstance(value, list) else [value] if value else []
+    """Return a list, or any other value as its only item. Raise ValueError if it is too long."""
+    if isinstance(value, list):
+        _require_at_most(len(value), ITEMS_MAX)
+        return value
+    return [value] if value else []
 
 
 def get_text(table: object, *keys: str) -> str:
@@ -90,116 +144,172 @@ def get_text(table: object, *keys: str) -> str:
 
 
 def _merge_variables(*tables: object) -> dict[str, str]:
-    items = (item for table in tables for item in islice(get_table(table).items(), ITEMS_MAX))
-    return {name: value for name, value in items if isinstance(value, str)}
+    """Return the variables in `tables`, of which a later one overrides an earlier one."""
+    merged: dict[str, object] = {}
+    for table in filter(None, tables):
+        merged |= resolve_inheritance({}, table) or {"env": None}
+    _require_at_most(len(merged), ITEMS_MAX)
+    return {
+        name: value if isinstance(value, str) else _UNKNOWN_VALUE for name, value in merged.items()
+    }
 
 
-def _format_variables(*tables: object, has_services: bool) -> str:
-    """Return the assignments, except those that would override the `env` of a run's services."""
-    return "".join(
-        f"{name}={shlex.quote(value)} "
-        for name, value in _merge_variables(*tables).items()
-        if not (has_services and is_address_variable(name, value))
-        and re.fullmatch(r"(?!CI=|\w*COLOR)\w+=[^$\n]*", f"{name}={value}")
-    )
-
-
-def _runs_for_changes(trigger: object) -> bool:
-    events = {name for name in get_table(trigger) or as_list(trigger) if isinstance(name, str)}
-    if get_table(trigger, "push").keys() == {"tags"}:
-        events.remove("push")
-    return bool(events & _CHANGE_EVENTS)
+def _may_gate_changes(trigger: object) -> bool:
+    events = get_table(trigger) or as_list(trigger)
+    for event in events:
+        if event == "push" and get_table(trigger, event).keys() == {"tags"}:
+            continue
+        if not (isinstance(event, str) and _UNRELATED_EVENT.fullmatch(event)):
+            return True
+    return not events
 
 
 def _list_workflow_jobs(file: str, workflow: dict[str, Any]) -> Iterator[CiJob]:
-    for name, job in islice(get_table(workflow, "jobs").items(), ITEMS_MAX):
-        is_optional = get_text(job, "continue-on-error") == "true"
-        if is_optional or re.match("windows|macos", get_text(job, "runs-on")):
-            continue
-        defaults = (
-            get_text(item, "defaults", "run", "working-directory") for item in (job, workflow)
-        )
-        directory = next(filter(None, defaults), "")
-        declared = get_nested(job, "services")
+    if not _may_gate_changes(workflow.get("on")):
+        return
+    jobs = get_table(workflow, "jobs")
+    if not jobs:
+        raise ValueError("waggle found no jobs in it")
+    for name, job in jobs.items():
         services = {
             key: {
-                "image": table if isinstance(table, str) else get_text(table, "image"),
+                "image": get_text(table) or get_text(table, "image"),
                 "environment": get_nested(table, "env"),
                 "ports": get_nested(table, "ports"),
             }
-            for key, table in islice((get_table(declared) or {"": declared}).items(), ITEMS_MAX)
-            if table
+            for key, table in get_table(job, "services").items()
         }
-        envs = (
-            get_nested(item, "env") for item in (workflow, job, *as_list(get_nested(job, "steps")))
-        )
-        steps = (
-            CiStep(
-                name=get_text(step, "name"),
-                script=get_text(step, "run"),
-                action=get_text(step, "uses").partition("@")[0],
-                directory=get_text(step, "working-directory")
-                or get_text(step, "with", "working-directory")
-                or directory,
-                variables=_format_variables(
-                    get_nested(job, "env"), get_nested(step, "env"), has_services=bool(services)
-                ),
-            )
-            for step in as_list(get_nested(job, "steps")) or [job]  # it may call a workflow
-            if get_text(step, "continue-on-error") != "true"
-        )
-        yield CiJob(
-            file=file,
-            name=name,
-            steps=tuple(steps),
-            services=services,
-            variables=_merge_variables(*envs) if services else {},
-        )
+        if steps := tuple(_list_workflow_steps(workflow, get_table(job))):
+            yield CiJob(file=file, name=name, steps=steps, services=services)
+        else:
+            called = get_text(job, "uses") or "this kind of job"
+            yield _make_unread_job(file, name, f"waggle does not follow {called}")
 
 
-def _list_gitlab_jobs(project: Project, document: dict[str, Any]) -> Iterator[CiJob]:
-    includes = as_list(document.get("include"))
-    patterns = (item if isinstance(item, str) else get_text(item, "local") for item in includes)
-    for file in find_files(project, (item.lstrip("/") for item in patterns)):
-        included = read_yaml(project, file)
-        yield from [CiJob(file=file, is_unreadable=True)] if included is None else ()
-        document = (included or {}) | document
-    defaults = {key: document.get(key) for key in ("before_script", "services")} | get_table(
-        document.get("default")
+def _list_workflow_steps(workflow: dict[str, Any], job: dict[str, Any]) -> Iterator[CiStep]:
+    defaults = get_table(workflow, "defaults", "run") | get_table(job, "defaults", "run")
+    inherited = _merge_variables(
+        get_nested(job, "container", "env"), workflow.get("env"), job.get("env")
     )
-    for name, table in islice(document.items(), ITEMS_MAX):
-        job = defaults | resolve_inheritance(document, table)
-        is_optional = job.get("allow_failure") == "true" or job.get("when") == "manual"
-        if name.startswith(".") or "script" not in job or is_optional or "environment" in job:
-            continue
-        items = [*as_list(job["before_script"]), *as_list(job["script"])]
-        lines = (line for item in items for line in as_list(item) if isinstance(line, str))
-        variables = _merge_variables(document.get("variables"), job.get("variables"))
-        services = {
-            image: {
-                "image": image,
-                "environment": variables | _merge_variables(get_nested(item, "variables")),
-            }
-            for item in as_list(job["services"])
-            for image in [item if isinstance(item, str) else get_text(item, "name")]
-        }
-        step = CiStep(
-            name=name,
-            script="\n".join(islice(lines, ITEMS_MAX)),
-            variables=_format_variables(job.get("variables"), has_services=bool(services)),
+    for table in as_list(job.get("steps")):
+        step = defaults | get_table(table)
+        script = get_text(step, "run")
+        shell = get_text(step, "shell")
+        unread = ""
+        if script and shell not in _SHELLS:
+            unread = f"its shell is {shell}"
+        yield CiStep(
+            name=get_text(step, "name") or get_text(step, "id"),
+            script=script,
+            action=get_text(step, "uses").partition("@")[0],
+            shell=_SHELLS.get(shell, DEFAULT_SHELL),
+            directory=get_text(step, "working-directory"),
+            variables=_merge_variables(inherited, step.get("env")),
+            unread=unread,
+            is_conditional=_is_conditional(job) or _is_conditional(step),
         )
-        yield CiJob(
-            file=_GITLAB_FILE, name=name, steps=(step,), services=services, variables=variables
-        )
+        if "GITHUB_ENV" in script:  # it sets variables for the later steps
+            inherited["GITHUB_ENV"] = _UNKNOWN_VALUE
 
 
-def resolve_inheritance(document: dict[str, Any], table: object) -> dict[str, Any]:
-    """Return a table with what it inherits through GitLab's `extends` and YAML's merge key."""
-    job: dict[str, Any] = {}
-    tables = [get_table(table)]
-    for current in islice(tables, EXTENDS_MAX):  # the list grows during the loop
-        job = current | job
-        names = (name for name in as_list(current.get("extends")) if isinstance(name, str))
-        parents = [*as_list(current.get("<<")), *reversed(list(map(document.get, names)))]
-        tables += map(get_table, parents)
-    return job
+def _is_conditional(table: dict[str, Any]) -> bool:
+    return bool(
+        table.keys() & {"continue-on-error", "allow_failure", "environment", "when", "only"}
+        or re.match("windows|macos", get_text(table, "runs-on"))
+        or not _UNCONDITIONAL.fullmatch(get_text(table, "if"))
+    )
+
+
+def _list_gitlab_jobs(project: Project, main: dict[str, Any]) -> Iterator[CiJob]:
+    unread: list[str] = []
+    document = _merge_includes(project, main, {_GITLAB_FILE}, unread)
+    for name in unread:
+        yield _make_unread_job(_GITLAB_FILE, f"include {name}", "waggle could not read it")
+    for name in document:
+        if not _GITLAB_SETTING.fullmatch(name):
+            try:
+                yield _read_gitlab_job(document, name)
+            except ValueError as error:
+                yield _make_unread_job(_GITLAB_FILE, name, str(error))
+
+
+def _merge_includes(
+    project: Project, document: dict[str, Any], seen: set[str], unread: list[str]
+) -> dict[str, Any]:
+    """Return `document` with the local files that it includes. Add the others to `unread`."""
+    parts = []
+    for include in as_list(document.get("include")):
+        pattern = get_text(include) or get_text(include, "local")
+        try:
+            files = find_files(project, [pattern.lstrip("/").replace("**.", "**/*.")])
+            for file in files:
+                if file not in seen:
+                    seen.add(file)
+                    included = _read_document(project, file, len(seen))
+                    parts.append(_merge_includes(project, included, seen, unread))
+        except (ValueError, OSError, IndexError):  # Path.glob(".") raises the last one
+            files = []
+        if not files or get_nested(include, "rules"):
+            unread.append(pattern or " ".join(map(get_text, get_table(include).values())).strip())
+    merged: dict[str, Any] = {}
+    for part in (*parts, document):
+        merged = _merge_tables(merged, part, depth=2)
+    return merged
+
+
+def _merge_tables(base: dict[str, Any], table: dict[str, Any], depth: int) -> dict[str, Any]:
+    """Return `base` overridden by `table`, also merging their mappings `depth` levels down."""
+    merged = base | table
+    _require_at_most(len(merged), ITEMS_MAX)
+    for key, value in table.items():
+        if depth and isinstance(value, dict):
+            merged[key] = _merge_tables(get_table(base, key), value, depth - 1)
+    return merged
+
+
+def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
+    """Return the job `name`, or raise ValueError. It is one step, as one shell runs all of it."""
+    job = {key: document.get(key) for key in ("before_script", "services")}
+    job |= resolve_inheritance({}, document.get("default"))
+    job |= resolve_inheritance(document, document[name])
+    if unknown := job.keys() & {"trigger", "parallel", "inherit", "run"}:
+        raise ValueError(f"waggle does not read its `{min(unknown)}`")
+    items = as_list(job["before_script"]) + as_list(job.get("script") or _UNKNOWN_VALUE)
+    lines = [get_text(line) or _UNKNOWN_VALUE for item in items for line in as_list(item)]
+    _require_at_most(sum(map(len, lines)), EXPANDED_CHARS_MAX)
+    variables = _merge_variables(document.get("variables"), job.get("variables"))
+    for rule in as_list(job.get("rules")) + as_list(get_nested(document, "workflow", "rules")):
+        variables |= dict.fromkeys(get_table(rule, "variables"), _UNKNOWN_VALUE)
+    services = {}
+    for service in as_list(job["services"]):
+        image = get_text(service) or get_text(service, "name")
+        environment = variables | get_table(service, "variables")
+        services[image] = {"image": image, "environment": environment}
+    step = CiStep(
+        script="\n".join(lines),
+        shell=_SHELLS["bash"],
+        variables=variables,
+        is_conditional=_is_conditional(job),
+    )
+    return CiJob(file=_GITLAB_FILE, name=name, steps=(step,), services=services)
+
+
+def resolve_inheritance(
+    document: dict[str, Any], table: object, limit: int = EXTENDS_MAX
+) -> dict[str, Any]:
+    """Return `table` with what it inherits from `document` and through YAML's merge key.
+
+    Raise ValueError if a parent is missing, or if there are more than about `limit` ancestors.
+    """
+    _require_at_most(1, limit)
+    own = dict(get_table(table))
+    aliases = as_list(own.pop("<<", None))
+    parents = as_list(own.pop("extends", None)) if document else []
+    share = (limit - 1) // max(len(aliases + parents), 1)
+    for alias in aliases:
+        own = resolve_inheritance(document, alias, share) | own
+    for name in map(get_text, reversed(parents)):
+        if name not in document:
+            raise ValueError(f"it extends {name}, which waggle did not find")
+        own = _merge_tables(resolve_inheritance(document, document[name], share), own, depth=1)
+    return own

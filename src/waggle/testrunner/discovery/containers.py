@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
@@ -18,12 +18,11 @@ from waggle.testrunner.discovery.ci_workflows import (
     as_list,
     find_files,
     get_text,
-    read_yaml,
     resolve_inheritance,
 )
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
-from waggle.utils.parsing import get_table
+from waggle.utils.parsing import get_table, parse_yaml
 
 CONTAINERS_MAX = 30
 """Maximum number of containers in the compose files, and in one job."""
@@ -47,9 +46,8 @@ class Container(Struct, frozen=True, kw_only=True):
     port: int = 0
     """The port on the host, or else the image's usual one, or 0."""
     variables: dict[str, str] = {}
-    directories: tuple[str, ...] = ()
-    """If the project builds it, the directories of its Dockerfile and of its build context."""
-    command: str = ""
+    is_built: bool = False
+    """Whether the project builds its image."""
 
     def is_replaced(self, provided: Collection[str | int]) -> bool:
         """Return whether `provided`, the services' kinds, names and ports, includes this one."""
@@ -71,10 +69,11 @@ def read_compose_containers(project: Project, variables: Mapping[str, str]) -> I
         key=lambda file: ("example" in file, file.count("/"), "override" not in file, len(file))
     )
     definitions: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    for file in files:
-        services = get_table(read_yaml(project, file), "services")
-        for name, table in islice(services.items(), CONTAINERS_MAX):
-            definitions.setdefault(name, []).append((file, resolve_inheritance({}, table)))
+    for file in files[:CONTAINERS_MAX]:
+        with suppress(ValueError):  # Compose will report it
+            services = get_table(parse_yaml(project.read_text(file)), "services")
+            for name, table in islice(services.items(), CONTAINERS_MAX):
+                definitions.setdefault(name, []).append((file, resolve_inheritance({}, table)))
     for name, found in islice(definitions.items(), CONTAINERS_MAX):
         file = next((file for file, table in found if "image" in table), found[0][0])
         tables = [
@@ -100,16 +99,13 @@ def _parse_container(
 
     merged = {key: value for table in reversed(tables) for key, value in table.items()}
     image = expand(merged.get("image"))
-    is_opaque = "build" in merged or image.startswith("$")
-    kind, extension, usual_port = servers.identify_image(name if is_opaque else image)
+    kind, extension, usual_port = servers.identify_image(image)
+    ports = merged.get("ports")
     mappings = (
         expand(item) or f"{expand(get_text(item, 'published'))}:{get_text(item, 'target')}"
-        for item in as_list(merged.get("ports"))
+        for item in (ports[:ITEMS_MAX] if isinstance(ports, list) else ())
     )
     published = re.search(rf"(?<![0-9])([0-9]{{1,5}}):{usual_port or '[0-9]'}", " ".join(mappings))
-    context = get_text(merged, "build") or get_text(merged, "build", "context")
-    context = os.path.join(os.path.dirname(file), context)
-    built = (os.path.dirname(get_text(merged, "build", "dockerfile")), "")
     return Container(
         file=file,
         name=name,
@@ -122,15 +118,13 @@ def _parse_container(
             for table in reversed(tables)
             for key, value in islice(_list_variables(table.get("environment")), ITEMS_MAX)
         },
-        directories=tuple(os.path.normpath(os.path.join(context, item)) for item in built)
-        if "build" in merged
-        else (),
-        command=get_text(merged, "command")
-        or shlex.join(map(expand, as_list(merged.get("command")))),
+        is_built="build" in merged,
     )
 
 
 def _list_variables(environment: object) -> Iterator[tuple[str, object]]:
-    yield from resolve_inheritance({}, environment).items()
-    for item in as_list(environment):
-        yield from [item.partition("=")[::2]] if isinstance(item, str) else ()
+    with suppress(ValueError):  # it is too large
+        yield from resolve_inheritance({}, environment).items()
+        for item in as_list(environment):
+            name, _, value = get_text(item).partition("=")
+            yield name, value

@@ -1,254 +1,186 @@
-"""Compare the test commands with the project's own checks, and propose the missing ones.
+"""Propose test commands for the checks that are not run.
 
-CI decides which checks a project has. Without any there, its package scripts and task runners do.
-Nothing is run: a command that only looks like a check might deploy.
+A step is proposed whole or not at all. `doctor` runs what is proposed, and an unknown program might
+deploy, so every command behind a proposal must be a known test runner, linter or text utility.
 """
 
 from __future__ import annotations
 
+import os
 import re
-import shlex
-from collections.abc import Collection, Iterator, Sequence
-from itertools import islice
+from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, structs
 
-from waggle.testrunner.changes.relative_paths import prepend_cd
-from waggle.testrunner.discovery import ci_workflows
-from waggle.testrunner.discovery.check_trace import (
-    CHECK_NAME,
-    STEP_CHARS_MAX,
-    STEPS_MAX,
-    CheckTracer,
-    Invocation,
-    Step,
-    join_path,
-    mark_as_checks,
-    may_run_tests,
-    split_script,
-)
-from waggle.testrunner.discovery.ci_workflows import CiJob, CiStep
-from waggle.testrunner.discovery.containers import list_job_containers
+from waggle.testrunner.changes.relative_paths import prepend_cd, strip_leading_cd
+from waggle.testrunner.discovery import step_matching
+from waggle.testrunner.discovery.check_trace import CheckTracer, mark_as_checks
+from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck, classify_steps
+from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
 from waggle.testrunner.ecosystems.inspection import checks
+from waggle.testrunner.ecosystems.inspection.shell import SimpleCommand, join_path, parse_script
+from waggle.testrunner.ecosystems.node.detect import detect_package_manager
+from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.utils.text import sanitize_line
 
-DIRECTORY_CHARS_MAX = 200
-_NEEDS_SERVICES = "CI starts services for it that [services] does not declare"
-_SHIPS = re.compile(r"(?i)\b(?:deploy|publish|release|push|upload|ssh|scp|kubectl)\b(?<!--release)")
-_NOT_FOR_CHANGES = re.compile(r"(?i)deploy|publish|release|pages|docs?\b|bench|docker|image")
-_CHANGES_OR_WAITS = re.compile(r"fix|watch|update|write|debug|\b(?:dev|ui|open|cov\w*)\b")
-_ONLY_A_CHECK = re.compile(r"(?i)(?:run )?(?:[\w-]+ )?(?:tests?|lint\w*|(?:type.?)?checks?)")
-"""Matches the whole name of a CI step that checks, as opposed to `Upload test results`."""
-_HELPER_ACTION = re.compile(r"^\./|setup|install|upload|report|publish|result|summary|commit|pr-")
-_CI_VALUE = re.compile(r"\$[\w{]|\{\w+\}")
-_CONTROL_FLOW = re.compile(r"(?m)^\s*(?:for|while|case)\b|<<")
-
-
-class UnrunCheck(Struct, frozen=True, kw_only=True):
-    """A check of the project that no test command runs."""
-
-    name: str
-    """Its command or action."""
-    source: str
-    """The file or directory that declares it."""
-    obstacle: str = ""
-    """Why waggle does not propose it, or "" if it does."""
+COMMAND_CHARS_MAX = 500
+SCRIPTS_MAX = 30
+"""Maximum number of package scripts, make targets and script files behind one proposal."""
+_SHIPS = re.compile(r"(?i)deploy|publish|(?<!--)release|upload|\bpush|\bjib|\bprod(?:uction)?\b")
+_CHANGES_OR_WAITS = re.compile(r"--(?:fix|write|watch)(?!\S)")
+_UTILITY = re.compile(
+    r"(?:|cd|set|export|echo|printf|exit|true|false|test|'\[+'|grep|tee|cat|wc|diff|git diff)(?: |$)"
+)
+_INTERPRETER = re.compile(r"^(?:python|coverage run(?: -m)?|(?:pnpm|yarn) exec) ")
+_CHECK_SCRIPT = re.compile(r"lint|check|type-?check|types|test:(?:unit|integration|e2e|types)")
 
 
 class Proposal(Struct, frozen=True, kw_only=True):
-    """The test commands and the setup that leave out as few checks as possible."""
+    """The project's checks, and the settings that run as many of them as is safe."""
 
-    tests: tuple[str, ...]
-    setup: str | None
-    unrun: tuple[UnrunCheck, ...]
-
-
-class _Check(Struct, frozen=True, kw_only=True):
-    step: Step
-    source: str
-    invocations: list[Invocation]
-    variables: str = ""
-    obstacle: str = ""
-    setup: tuple[Step, ...] = ()
-    """The steps that must precede it, even if a test command already runs it."""
+    checks: list[ProjectCheck]
+    """Their states under the current settings. One that is not run and has no reason is added."""
+    settings: CheckSettings
 
 
 def propose_tests(
-    project: Project,
-    packages: Sequence[PackageTests],
-    *,
-    tests: Sequence[str],
-    setup: str | None,
-    slow_tests: Sequence[str] = (),
-    services: Collection[str | int] = (),
-    commands_max: int,
+    project: Project, packages: Sequence[PackageTests], settings: CheckSettings, commands_max: int
 ) -> Proposal:
-    """Return `tests` and `setup`, extended by the checks of `project` that they do not run.
-
-    `services` has the kinds, names and ports of the services that the tests get.
-    """
-    tracer = CheckTracer(project)
-    prepared = tracer.trace_script(setup or "")
-    running = [item for command in (*tests, *slow_tests) for item in tracer.trace_script(command)]
-    proposed, setup_steps = list(tests), list[Step]()
-    unrun: dict[UnrunCheck, list[Invocation]] = {}
-    declared = list(_list_ci_checks(tracer, services))
-    for check in (*_list_package_checks(tracer, packages, has_tests=bool(tests)), *declared):
-        obstacle = _find_obstacle(project, check)
-        if not check.invocations or not tracer.is_covered(check.invocations, running + prepared):
-            if len(proposed) >= commands_max:
-                obstacle = obstacle or f"at most {commands_max} test commands are allowed"
-            name = prepend_cd(check.step.directory, check.step.command)
-            unrun[UnrunCheck(name=name, source=check.source, obstacle=obstacle)] = check.invocations
-            if obstacle:
-                continue
-            proposed.append(_format_command(project, check.step, check.variables))
-            running += check.invocations
-        elif not (build := _find_unrun_build(tracer, check, running + prepared)):
+    """Return the steps of CI and the untested `packages`, and `settings` extended to run them."""
+    found = [(check, "") for check in classify_steps(read_jobs(project), settings)]
+    if not found:
+        packages = [*packages, *_list_check_scripts(project)]
+    results = []
+    for check, install in (*_list_untested_packages(project, packages, settings), *found):
+        step = check.step
+        if (
+            check.state != "not run"
+            or check.reason
+            or step_matching.is_run(step, settings.collect_executions())
+        ):
+            results.append(check)
             continue
-        else:
-            name = prepend_cd(build.directory, build.command)
-            unrun[UnrunCheck(name=name, source=check.source)] = []
-        setup_steps += check.setup
-        prepared += [item for step in check.setup for item in tracer.trace_step(step)]
-    named = {
-        (check.name, check.obstacle): check
-        for check, needed in unrun.items()
-        if not (check.obstacle and needed and tracer.is_covered(needed, running))
-    }
-    return Proposal(
-        tests=tuple(proposed),
-        setup=_extend_setup(project, setup, setup_steps),
-        unrun=tuple(named.values()),
-    )
+        local = _localize_step(project, step)
+        command = step_matching.format_step(local)
+        reason = _find_obstacle(project, check, settings) or _find_missing_program(project, local)
+        extended = structs.replace(settings, tests=(*settings.tests, command))
+        if len(extended.tests) > commands_max:
+            reason = reason or f"at most {commands_max} test commands are allowed"
+        if not reason:
+            settings = structs.replace(extended, setup=_extend_setup(settings.setup, install))
+        results.append(structs.replace(check, reason=reason))
+    return Proposal(checks=results, settings=settings)
 
 
-def _find_unrun_build(tracer: CheckTracer, check: _Check, running: list[Invocation]) -> Step | None:
-    builds = (step for step in check.setup if checks.BUILD.match(step.command))
-    unrun = (step for step in builds if not tracer.is_covered(_trace_build(tracer, step), running))
-    return next(unrun, None)
+def _extend_setup(setup: str | None, install: str) -> str | None:
+    if setup and install:
+        return f"({setup}) && ({install})"
+    return install or setup
 
 
-def _format_command(project: Project, step: Step, variables: str = "") -> str:
-    local = checks.localize_command(project.enter(step.directory), step.command)
-    return prepend_cd(step.directory, f"{variables}{local}")
+def _list_check_scripts(project: Project) -> Iterator[PackageTests]:
+    """Yield the usual checks in package.json, which stand in for CI if there is none."""
+    for name in scripts.read_scripts(project.read_text("package.json")):
+        if _CHECK_SCRIPT.fullmatch(name):
+            command = f"{detect_package_manager(project)[0]} run {name}"
+            yield PackageTests(directory="", command=command, reason="", is_run=False)
 
 
-def _extend_setup(project: Project, setup: str | None, steps: list[Step]) -> str | None:
-    existing = set(split_script(setup or ""))
-    commands = [
-        _format_command(project, step) for step in dict.fromkeys(steps) if step not in existing
-    ]
-    parts = [*filter(None, [setup]), *commands]
-    is_chain = len(parts) > 1  # then a `cd` must not affect the next part
-    return (
-        " && ".join(f"({part})" if is_chain and "cd " in part else part for part in parts) or None
-    )
-
-
-def _find_obstacle(project: Project, check: _Check) -> str:
-    """Return why `check` would not work, or not be safe, as a test command. Return "" if it is."""
-    step, package = check.step, project.enter(check.step.directory)
-    lines = "\n".join([step.command, *(item.step.command for item in check.invocations)])
-    command = _format_command(project, step, check.variables)
-    local = checks.localize_command(package, step.command)
-    program = re.sub(r"^(?:\w+=\S* +)*", "", local).partition(" ")[0]
-    is_outside = step.directory.startswith(("/", "..")) or not package.find_existing(".")
-    is_installed = "/" in program or package.is_program_installed(program)
-    obstacles = (
-        (check.obstacle, check.obstacle),
-        (_SHIPS.search(lines), "it may also deploy or publish"),
-        (checks.NEEDS_CONTAINER.search(lines), "it needs a container"),
-        (_CI_VALUE.search(step.command + step.directory), "it uses a value that only CI knows"),
-        (checks.NEEDS_DOWNLOAD.search(local), "it downloads its tools"),
-        (len(command) >= STEP_CHARS_MAX or not command.isprintable(), "it is not one short line"),
-        (is_outside, "its directory is not in the repository"),
-        (not is_installed, f"{program} is not installed"),
-    )
-    return next((reason for applies, reason in obstacles if applies), "")
-
-
-def _list_package_checks(
-    tracer: CheckTracer, packages: Sequence[PackageTests], *, has_tests: bool
-) -> Iterator[_Check]:
-    """Yield the tests of each package, except those in the root that the user has replaced."""
+def _list_untested_packages(
+    project: Project, packages: Sequence[PackageTests], settings: CheckSettings
+) -> Iterator[tuple[ProjectCheck, str]]:
+    """Yield the tests of each package that no command reaches, and what installs the package."""
+    tracer = CheckTracer(project)
+    running = [item for command in settings.commands for item in tracer.trace_script(command)]
     for package in packages:
-        if package.directory or not package.is_run or not has_tests:
-            command = package.command.removeprefix(f"cd {shlex.quote(package.directory)} && ")
-            yield _Check(
-                step=Step(package.directory, command),
-                source="dependencies not installed" if package.install else "detected",
-                invocations=mark_as_checks(tracer.trace_script(package.command)),
-                obstacle=package.obstacle,
-                setup=(Step(package.directory, package.install),) if package.install else (),
-            )
-
-
-def _list_ci_checks(tracer: CheckTracer, services: Collection[str | int]) -> Iterator[_Check]:
-    """Yield the checks of every job. A build is the setup of later tests, or else a check."""
-    for job in islice(ci_workflows.read_jobs(tracer.project), STEPS_MAX):
-        if job.is_unreadable:
-            obstacle = "it is too large, or not valid YAML"
-            yield _Check(step=Step("", job.file), source="CI", invocations=[], obstacle=obstacle)
-        installs: list[Step] = []
-        builds: list[_Check] = []
-        has_tests = False
-        lacks_service = not all(item.is_replaced(services) for item in list_job_containers(job))
-        for check in (item for step in job.steps for item in _list_step_checks(tracer, job, step)):
-            if checks.INSTALL.match(check.step.command):
-                installs += [] if _find_obstacle(tracer.project, check) else [check.step]
-            elif checks.BUILD.match(check.step.command) and not CHECK_NAME.search(
-                check.step.command
-            ):
-                builds.append(check)
-            else:
-                usable = [
-                    build.step for build in builds if not _find_obstacle(tracer.project, build)
-                ]
-                if not any(map(may_run_tests, check.invocations)):
-                    yield check
-                    continue
-                has_tests = True
-                yield structs.replace(
-                    check,
-                    setup=(*installs, *usable) if usable else (),
-                    obstacle=_NEEDS_SERVICES if lacks_service else check.obstacle,
-                )
-        if has_tests or not _NOT_FOR_CHANGES.search(f"{job.file} {job.name}"):
-            yield from builds
-
-
-def _trace_build(tracer: CheckTracer, step: Step) -> list[Invocation]:
-    return [structs.replace(item, is_check=True) for item in tracer.trace_step(step)]
-
-
-def _list_step_checks(tracer: CheckTracer, job: CiJob, ci_step: CiStep) -> Iterator[_Check]:
-    """Yield the commands of a step that install, build or check."""
-    directory = re.sub(r"^\$\{\{ *github.workspace *\}\}/?", "", ci_step.directory)
-    directory = join_path("", directory[:DIRECTORY_CHARS_MAX])
-    known = (item for end, item in checks.ACTION_COMMANDS.items() if ci_step.action.endswith(end))
-    script = ci_step.script or next(known, "")
-    action = ci_step.action.partition("/")[2]
-    if not script and CHECK_NAME.search(action) and not _HELPER_ACTION.search(ci_step.action):
-        step = Step("", ci_step.action)
-        needed = mark_as_checks(
-            tracer.trace_step(Step(directory, re.sub(r"\W|action", " ", action)))
+        is_replaced = settings.tests and package.is_run and not package.directory
+        needed = mark_as_checks(tracer.trace_script(package.command))
+        if is_replaced or tracer.is_covered(needed, running):
+            continue
+        script = strip_leading_cd(package.directory, package.command)
+        check = ProjectCheck(
+            keys=(f"{sanitize_line(package.directory)}/" if package.directory else script,),
+            step=CiStep(script=script, directory=package.directory, variables=dict(settings.env)),
+            reason=package.obstacle,
         )
-        yield _Check(step=step, source=job.file, invocations=needed, obstacle="it is a CI action")
-    steps = list(split_script(script, directory))
-    is_unknown_check = _ONLY_A_CHECK.fullmatch(ci_step.name) and not any(
-        item.is_check for step in steps for item in tracer.trace_step(step)
+        install = package.install and prepend_cd(package.directory, package.install)
+        yield check.apply_skipped(settings.skipped), install
+
+
+def _localize_step(project: Project, step: CiStep) -> CiStep:
+    """Return `step` with this machine's spelling of its program, if that still covers it."""
+    script = checks.localize_command(project.enter(step.directory), step.script)
+    local = structs.replace(step, script=script)
+    running = set(step_matching.list_executions(step_matching.format_step(local), {}))
+    return local if step_matching.is_run(step, running) else step
+
+
+def _find_obstacle(project: Project, check: ProjectCheck, settings: CheckSettings) -> str:
+    """Return why `check` would not be safe, or not the same, as a test command; or else ""."""
+    step = check.step
+    command = step_matching.format_step(step)
+    if len(command) > COMMAND_CHARS_MAX or not "".join(command.split()).isprintable():
+        return "it is not a short, printable command"
+    if step.is_conditional:
+        return "CI may not require it of every change, or on this system"
+    if _SHIPS.search(f"{step.name} {command}"):
+        return "it may deploy or publish"
+    if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
+        extra = ", ".join(sorted(settings.env.keys() - step.variables.keys()))
+        return f"[env] sets {extra}, which this step does not"
+    return _find_unknown_command(project, step)
+
+
+def _find_unknown_command(project: Project, step: CiStep) -> str:
+    """Return why `step` is not known to only check, or "" if it is."""
+    pending = [parse_script(step.script, join_path("", step.directory))]
+    has_check = False
+    for script in pending:  # the list grows during the loop
+        if not script.is_complete or len(pending) > SCRIPTS_MAX:
+            return "waggle cannot read all of its script"
+        for command in script.commands:
+            directory = command.directory
+            text = step_matching.normalize_command(command)
+            if directory.startswith(("/", "..")) or not os.path.isdir(
+                project.resolve_path(directory)
+            ):
+                return "its directory is not in the repository"
+            if _UTILITY.match(text):
+                continue
+            if inner := _read_called_script(project, command):
+                pending.append(parse_script(inner, directory))
+            elif _is_known_check(text):
+                has_check = True
+            else:
+                return f"waggle does not know that `{sanitize_line(command.text, 40)}` only checks"
+    return "" if has_check else "it runs no test runner or linter that waggle knows"
+
+
+def _read_called_script(project: Project, command: SimpleCommand) -> str | None:
+    """Return the shell script, package script or make recipes that `command` runs, if certain."""
+    match command.argv:
+        case ("sh" | "bash", path) | (path,) if path.endswith(".sh"):
+            return project.read_text(join_path(command.directory, path))
+    return scripts.expand_task_runner_command(
+        command.argv, command.directory, project.files, project.read_text
     )
-    for step in steps:
-        invocations = tracer.trace_step(step)
-        if is_unknown_check or checks.BUILD.match(step.command):
-            invocations = _trace_build(tracer, step)
-        if any(item.is_check for item in invocations) or checks.INSTALL.match(step.command):
-            yield _Check(
-                step=step,
-                source=job.file,
-                invocations=invocations,
-                variables=ci_step.variables,
-                obstacle="it is part of a longer script" if _CONTROL_FLOW.search(script) else "",
-            )
+
+
+def _is_known_check(text: str) -> bool:
+    """Return whether the program of the command `text`, and not an argument, is a known tool."""
+    text = _INTERPRETER.sub("", text)
+    arguments = text.partition(" ")[2]
+    if _SHIPS.search(text) or _CHANGES_OR_WAITS.search(text) or "$" in text:
+        return False
+    return checks.identify_tool(text)[0] not in ("", checks.identify_tool(arguments)[0])
+
+
+def _find_missing_program(project: Project, step: CiStep) -> str:
+    for command in parse_script(step.script).commands:
+        if not _UTILITY.match(step_matching.normalize_command(command)):
+            program = command.argv[0]
+            if "/" not in program and not project.is_program_installed(program):
+                return f"{program} is not installed"
+    return ""

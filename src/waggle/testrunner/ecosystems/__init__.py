@@ -4,7 +4,6 @@ base              the `Ecosystem` interface; subclass it and add yours to `ECOSY
 project_files     bounded reads of an untrusted project's files
 reporter_env      the environment in which test runners report their results
 servers           how settings and container images name databases and other servers
-applications      how frameworks prepare a database and start a server
 inspection/       static analysis of a change: comments, assertions, runner settings
 packages/         dependency files, and the commands that install what they list
 calls, literals, expected_values, manifests    parsing that several ecosystems share

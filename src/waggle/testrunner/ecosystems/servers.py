@@ -46,15 +46,6 @@ _SETTING = re.compile(
     rf"(?i)(?<![\w.-])([\w.-]{{0,60}}?)[_.-]?({'|'.join(_ROLES)})"
     r"""(?:["']?[ \t]*+=>?|["']:|:[ \t])[ \t]*+["']?([\w.:\[\]-]*+)(?![^"'\s,;}])"""
 )
-_VARIABLE = re.compile(
-    r"(?:(?:DJANGO|SQLALCHEMY|APP|TEST)_)?(?:(?P<postgres>POSTGRES(?:QL)?|PG)|(?P<redis>REDIS|VALKEY)"
-    rf"|(?P<database>DATABASE|DB|SQL))_?(?P<role>{'|'.join(_ROLES).upper()})"
-)
-_READ_VARIABLE = re.compile(
-    r"""(?m)(?:["']|env\.|\$\{|^ +(?=\w+: ))([A-Z_]{4,40})\b"""
-    r"""(?:(?::-?(?! )|["']?\)?(?:, (?:default=)?| \{ | \|\| | \?\? )["'])([^\s"'}]{1,300}))?"""
-)
-"""A variable's name in source code, and the default that follows it."""
 _URL = re.compile(
     r"""(?<![\w+])(?P<scheme>(?:jdbc:)?[a-z][a-z0-9+]{0,30})://"""
     r"""(?:(?P<user>[^\s:@"']{0,100}+)[^\s"']{0,300}@)?(?P<host>\[[\w:]+\]|[\w.-]*)"""
@@ -98,15 +89,12 @@ def expand_variables(text: str, variables: Mapping[str, str]) -> str:
     return _EXPANSION.sub(expand, _EXPANSION.sub(expand, text)[:limit])[:limit]
 
 
-def find_addresses(text: str, likely_database: str = "") -> Iterator[Address]:
-    """Yield the servers in settings of any format: URLs, HOST and PORT pairs, and host:port.
-
-    If `text` does not say which database a name such as DB_PORT means, `likely_database` does.
-    """
+def find_addresses(text: str) -> Iterator[Address]:
+    """Yield the servers in settings of any format: URLs, HOST and PORT pairs, and host:port."""
     text = re.sub(r"(?m)(?:^[ \t]*+(?:#|;|//)|[ \t]#).*", "", text[:TEXT_CHARS_MAX])
-    database = identify_database(text) or likely_database
+    database = _identify_server(text, _DATABASE_PORTS)
     for url in _URL.finditer(text):
-        yield _make_address(_identify_server(url["scheme"]) or "other", url.groupdict(""))
+        yield _make_url_address(url)
     text = _URL.sub("", text)
     groups: dict[tuple[str, int], dict[str, str]] = {}
     seen = Counter[tuple[str, str]]()
@@ -121,19 +109,9 @@ def find_addresses(text: str, likely_database: str = "") -> Iterator[Address]:
         yield _make_address("", {"port": port})
 
 
-def identify_database(*texts: str) -> str:
-    """Return the database server that the first of `texts` to mention one means, or ""."""
-    return next(filter(None, (_identify_server(text, _DATABASE_PORTS) for text in texts)), "")
-
-
 def _identify_server(text: str, names: Iterable[str] = _DEFAULT_PORTS) -> str:
     text = re.sub(r"postgis|psql|pgsql|pgvector|\bpg", "postgres", text.lower())
     return next((name for name in names if name in text.replace("valkey", "redis")), "")
-
-
-def _identify_url(text: str) -> str:
-    url = _URL.match(text)
-    return _identify_server(url["scheme"]) if url else ""
 
 
 def _make_address(server: str, fields: Mapping[str, str]) -> Address:
@@ -153,39 +131,22 @@ def _make_address(server: str, fields: Mapping[str, str]) -> Address:
     )
 
 
-def find_read_variables(source: str) -> list[tuple[str, str]]:
-    """Return the name and default of each variable for a server's address that `source` reads."""
-    found = _READ_VARIABLE.findall(source[:TEXT_CHARS_MAX])
-    return [
-        (name, default if "://" not in default or _identify_url(default) in USUAL_PORTS else "")
-        for name, default in found
-        if _VARIABLE.fullmatch(name)
-    ]
+def parse_url(value: str) -> Address | None:
+    """Return the server that the URL `value` names, or None if it is not a URL."""
+    url = _URL.match(value)
+    return _make_url_address(url) if url else None
 
 
-def is_address_variable(name: str, value: str) -> bool:
-    """Return whether a variable says how to connect to a server that has a preset."""
-    is_name = _IDENTIFIER.fullmatch(name) and name.isidentifier()
-    return bool(_VARIABLE.fullmatch(name) or (is_name and _identify_url(value) in USUAL_PORTS))
+def _make_url_address(url: re.Match[str]) -> Address:
+    return _make_address(_identify_server(url["scheme"]) or "other", url.groupdict(""))
 
 
-def redirect_variable(
-    name: str, value: str, kind: str, user: str, database: str, *, is_main_database: bool
-) -> str:
-    """Return the value that points a variable at a run's own preset, or "" if none does."""
-    named, url = _VARIABLE.fullmatch(name), _URL.match(value)
-    is_named = named and (named[kind] or (named["database"] and is_main_database))
-    role = _ROLES[named["role"].lower()] if named and is_named else ""
-    if url and _identify_url(value) == kind:
-        index = re.fullmatch("[0-9]{1,2}", url["database"] or "")
-        scheme, path = url["scheme"], url["database"] and (database or (index and index[0]))
-        options = re.findall(r"(?a)[?&](sslmode=disable|schema=\w{1,63})\b", url["rest"])[:2]
-    elif role == "url" and not value:
-        scheme, path, options = "postgresql" if user else kind, database, []
-    else:
-        values = {"host": "127.0.0.1", "port": "{port}", "user": user}
-        return (values | {"database": value and database, "password": user and "{password}"}).get(
-            role, ""
-        )
-    login = f"{user}:{{password}}@" if user and "jdbc" not in scheme else ""
-    return f"{scheme}://{login}127.0.0.1:{{port}}/{path or ''}?{'&'.join(options)}".rstrip("/?")
+def redirect_url(value: str, user: str) -> str:
+    """Return the URL `value` as it leads `user` to a run's own server, without any secret."""
+    url = _URL.match(value)
+    if url is None:
+        return ""
+    login = f"{user}:{{password}}@" if user and "jdbc" not in url["scheme"] else ""
+    options = re.findall(r"(?a)[?&](sslmode=disable|schema=\w{1,63})\b", url["rest"])
+    path = f"/{url['database'] or ''}?{'&'.join(options)}".rstrip("/?")
+    return f"{url['scheme']}://{login}127.0.0.1:{{port}}{path}"

@@ -1,0 +1,200 @@
+"""Decide whether a step of CI checks nothing, or is run by the project's commands. Pure.
+
+Only the same command, directory and variables cover a step. The patterns here list what is known
+to be harmless; any other difference leaves the step not run.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping
+
+from msgspec import Struct
+
+from waggle.testrunner.changes.relative_paths import prepend_cd
+from waggle.testrunner.discovery.ci_workflows import CiStep
+from waggle.testrunner.ecosystems.inspection.shell import SimpleCommand, join_path, parse_script
+
+_NO_CHECK_ACTION = re.compile(
+    r"(?i)actions/(?:checkout|cache(?:/\w+)?|setup-\w+|(?:up|down)load-(?:pages-)?artifact)"
+    r"|astral-sh/setup-uv|snok/install-poetry|pnpm/action-setup|oven-sh/setup-bun|ruby/setup-ruby"
+    r"|denoland/setup-deno|shivammathur/setup-php|erlef/setup-beam|dtolnay/rust-toolchain"
+    r"|actions-rs/toolchain|actions-rust-lang/setup-rust-toolchain|swatinem/rust-cache"
+    r"|taiki-e/install-action|docker/(?:setup-\w+|login|metadata)-action"
+    r"|codecov/(?:codecov|test-results)-action|coverallsapp/github-action"
+)
+_NO_CHECK_COMMAND = re.compile(
+    r"(?s)(?!.*(?:--dry-run|--check|\$\{\w+:?\?))(?:sudo )?(?:echo|mkdir|cd"
+    r"|set -[eux]+(?:o pipefail)?$|yarn(?: --\S+)*$|go install \S+@\S+$"
+    r"|(?:apt-get|apt|apk|dnf|brew|pip3?|pipx|uv (?:pip|tool|python)|gem|playwright)(?: -\S+)*"
+    r" (?:install|update|add)|npm ci|(?:npm|pnpm|bun) (?:install|i)|uv sync|go mod download"
+    r"|(?:yarn|poetry|pdm|bundle|composer) install|cargo fetch|mix deps.get|dotnet restore"
+    r"|corepack enable|rustup (?:component|target) add)(?: .*)?"
+)
+_HARMLESS_VARIABLE = re.compile(
+    r"CI=(?:true|1)|(?:(?:FORCE|NO|CARGO_TERM)_COLOR|PY_COLORS|PYTHONUNBUFFERED"
+    r"|PYTHONDONTWRITEBYTECODE|PIP_DISABLE_PIP_VERSION_CHECK|CARGO_INCREMENTAL|RUST_BACKTRACE)=.*"
+)
+_SPELLINGS = (
+    (r"^(?:(?:uv|poetry|pdm|pipenv) run(?: --frozen| --locked| --no-sync)*|npx|bundle exec) ", ""),
+    (r"^(?:\S*(?:venv|node_modules|vendor)/\.?bin/|\S*/(?=python[\d.]* ))", ""),
+    (r"^python3? (?:\./)?", "python "),
+    (r"^python -m |^\./(?=\S+/)", ""),
+    (r"^unittest discover\b(?! \w)", "unittest"),
+    (r"^(npm|pnpm|yarn) run (?=test|lint|typecheck|build)", r"\1 "),
+    (r"^\./(mvn|gradle)w ", r"\1 "),
+)
+"""Replacements that remove the differences in how the same program is started."""
+_HARMLESS_OPTIONS = (
+    (r"(?:pytest|unittest|go test) ", r"-v+|-q+|--verbose|--quiet|--color=\w+|--maxfail=0"),
+    (r"cargo ", r"-v+|-q|--verbose|--quiet|--offline|--no-fail-fast"),
+    (r"(?:mvn|gradle) ", r"-[oqB]|-ntp|--batch-mode|--offline|--continue|--no-daemon"),
+    (r"pnpm ", r"--no-bail|--no-sort"),
+)
+"""For some programs, the options that only change the output, stay offline or keep going."""
+_DEPENDS_ON_ORDER = re.compile(
+    r"(?:|export|unset|set|shopt|source|\.|eval|exec|exit|trap|alias|git|diff|cmp|grep|test|\[+)"
+    r"(?: |$)"
+)
+"""A command that changes the shell, or inspects what the commands before it did."""
+_SHELL_OPTIONS = re.compile(r"(?:ba)?sh(?: -[eux]+| -[eux]*o pipefail)* -[eux]*c")
+_EXPRESSION = re.compile(r"\$\{\{[^}]{0,60}\}*|\$\[\[|!reference|\$\{?(?:CI|GITHUB|RUNNER)_\w+\}?")
+
+
+class Execution(Struct, frozen=True):
+    """A command or a whole script, without its harmless differences."""
+
+    command: str
+    directory: str
+    variables: frozenset[tuple[str, str]]
+
+
+def normalize_command(command: SimpleCommand) -> str:
+    """Return the program and arguments of `command` in their standard spelling."""
+    text = shlex.join(command.argv)
+    for pattern, replacement in _SPELLINGS:
+        text = re.sub(pattern, replacement, text)
+    for program, options in _HARMLESS_OPTIONS:
+        if re.match(program, text):
+            text = re.sub(rf" (?:{options})(?!\S)", "", text)
+    return text
+
+
+def _is_preparation(command: SimpleCommand) -> bool:
+    text = normalize_command(command)
+    return bool(_NO_CHECK_COMMAND.fullmatch(text)) and not command.redirections
+
+
+def summarize_step(step: CiStep) -> str:
+    """Return the action or script of `step` on one line, without its installs and variables."""
+    commands = [command.text for command in _split_independent(step.script, "")]
+    return " ".join(("; ".join(commands) or step.script or step.action).split())
+
+
+def is_no_check(step: CiStep) -> bool:
+    """Return whether all of `step` is known to only check out, cache, install or upload."""
+    if not step.script:
+        return bool(_NO_CHECK_ACTION.fullmatch(step.action))
+    script = parse_script(step.script)
+    return not step.unread and script.is_sequence and all(map(_is_preparation, script.commands))
+
+
+def explain_unread(step: CiStep) -> str:
+    """Return why no command can be compared with `step`, or ""."""
+    if step.unread or not step.script:
+        return step.unread or "it is not a shell command"
+    if expression := _EXPRESSION.search(f"{step.script} {step.directory}"):
+        return f"only CI can resolve {expression[0]}"
+    for name, value in list_relevant_variables(step.variables):
+        if re.search(r"\$|!reference", value) or not name.isidentifier():
+            return f"only CI knows the value of {name}"
+    return ""
+
+
+def list_relevant_variables(variables: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return the names and values in `variables` that may change a result."""
+    return [item for item in variables.items() if not _HARMLESS_VARIABLE.fullmatch("=".join(item))]
+
+
+def format_step(step: CiStep) -> str:
+    """Return a test command that runs all of `step` with its shell, directory and variables."""
+    command = step.script.strip()
+    if not re.fullmatch(r"""(?!time )[\w.][\w ./:=,@+'"-]*""", command):
+        command = f"{step.shell} -c {shlex.quote(command)}"
+    variables = [
+        f"{name}={shlex.quote(value)}" for name, value in list_relevant_variables(step.variables)
+    ]
+    return prepend_cd(join_path("", step.directory), " ".join([*variables, command]))
+
+
+def is_run(step: CiStep, running: Collection[Execution]) -> bool:
+    """Return whether `running` includes all of `step`, or each of its independent commands."""
+    directory = join_path("", step.directory)
+    if _describe_script(step.script, step.shell, directory, step.variables) in running:
+        return True
+    commands = _split_independent(step.script, directory)
+    return bool(commands) and all(
+        _describe_command(command, step.variables) in running for command in commands
+    )
+
+
+def list_executions(
+    script: str, variables: Mapping[str, str], directory: str = "", shell: str = "sh"
+) -> Iterator[Execution]:
+    """Yield `script` itself, and each command in it that must succeed for it to succeed."""
+    yield _describe_script(script, shell, directory, variables)
+    parsed = parse_script(script, directory)
+    operators = script.strip()
+    for command in parsed.commands:
+        operators = operators.replace(command.text, "", 1)
+    # Even with -e, the shell ignores a failure of `a` in `a && b; c`.
+    if re.search(r"[;\n]", operators) and ("&&" in operators or not _exits_on_error(shell)):
+        return
+    for command in parsed.commands if parsed.is_sequence else ():
+        execution = _describe_command(command, variables)
+        yield execution
+        inner_shell = " ".join(command.argv[:-1])
+        if _SHELL_OPTIONS.fullmatch(inner_shell):
+            inherited = dict(execution.variables)
+            yield from list_executions(command.argv[-1], inherited, command.directory, inner_shell)
+        elif _DEPENDS_ON_ORDER.match(execution.command) and not _is_preparation(command):
+            return
+
+
+def _split_independent(text: str, directory: str) -> list[SimpleCommand]:
+    """Return the checking commands of a script if they mean the same apart, or else nothing."""
+    script = parse_script(text, directory)
+    commands = [command for command in script.commands if not _is_preparation(command)]
+    depends_on_order = any(map(_DEPENDS_ON_ORDER.match, map(normalize_command, commands)))
+    if not script.is_sequence or (depends_on_order and len(commands) > 1):
+        return []
+    return commands
+
+
+def _exits_on_error(shell: str) -> bool:
+    return bool(re.search(r" -[ux]*e", shell))
+
+
+def _describe_script(
+    script: str, shell: str, directory: str, variables: Mapping[str, str]
+) -> Execution:
+    """Return `script`, marked with the options of `shell` that can change its exit status."""
+    text = script.strip()
+    if _exits_on_error(shell) and re.search(r"[;\n]", text):
+        text = f"set -e\n{text}"
+    if "pipefail" in shell and "|" in text:
+        text = f"set -o pipefail\n{text}"
+    if shell.startswith("bash") and re.search(r"\[\[|\(\(|&>|\{.*,|==", text):
+        text = f"#!bash\n{text}"  # sh may take this syntax for something else and succeed
+    return Execution(text, directory, frozenset(list_relevant_variables(variables)))
+
+
+def _describe_command(command: SimpleCommand, variables: Mapping[str, str]) -> Execution:
+    text = normalize_command(command)
+    if command.redirections or re.search(r"[$*?{~]", text):  # the quoting matters
+        text = re.sub(r"^(?:\w+=(?:'[^']*'|[\w./:@,+=%-])* )*", "", command.text)
+    assigned = dict(word.split("=", 1) for word in command.assignments)
+    return Execution(
+        text, command.directory, frozenset(list_relevant_variables({**variables, **assigned}))
+    )
