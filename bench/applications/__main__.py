@@ -1,4 +1,4 @@
-"""Submit a correct and a breaking change to small applications, and count the wrong outcomes.
+"""Count the applications with a step of CI that waggle neither runs nor names.
 
 Also counts the suite runs of six tasks, and simulates flaky tests.
 """
@@ -6,55 +6,45 @@ Also counts the suite runs of six tasks, and simulates flaky tests.
 from __future__ import annotations
 
 import argparse
-import os
 import sys
-from collections.abc import Mapping
-from typing import get_args
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
 
-from bench.applications import flaky, suite_runs
-from bench.applications.catalog import load_applications
-from bench.applications.trials import Outcome, Result, measure_application
-from bench.applications.workspace import PARENT
+from bench.applications import ci_steps, flaky, suite_runs
 from bench.pages import get_page, write_results_section
 from bench.replay.history import BenchmarkError
 from bench.replay.table import GOAL_HEADER, format_goal, format_share_goal, format_table
-from bench.speed.machine_info import format_machine_info
 
-PARTS = ("projects", "suite-runs", "flaky")
+PARTS = ("ci-steps", "suite-runs", "flaky")
 VERIFIED_SHARE_MAX = 0.02
 HELD_SHARE_MAX = 0.10
 
 
-def format_projects(results: Mapping[str, tuple[Result, Result]]) -> str:
-    """Return the tables for the correct and the breaking change of each project."""
-    applications = load_applications()
-    correct = [pair[0].outcome for pair in results.values()]
-    breaking = [pair[1].outcome for pair in results.values()]
-    goals = [
-        format_share_goal("breaking changes that land", breaking.count("landed"), len(results), 0),
-        format_share_goal("correct changes that fail", correct.count("failed"), len(results), 0),
-    ]
-    outcomes = get_args(Outcome)
-    totals = [
-        (name, *(counted.count(outcome) for outcome in outcomes))
-        for name, counted in (("correct", correct), ("breaking", breaking))
-    ]
-    rows = [
-        (
-            f"`{name}`", applications[name].about,
-            ", ".join(f"`{item}`" for item in dict.fromkeys(good.applied + bad.applied)),
-            good.outcome.replace("failed", "**failed**"),
-            bad.outcome.replace("landed", "**landed**"),
-        )
-        for name, (good, bad) in results.items()
-    ]  # fmt: skip
-    header = ("project", "set-up", "proposed and applied", "correct change", "breaking change")
+def measure_ci_steps(checkouts: Sequence[Path]) -> str:
+    """Print each step that `init` is silent about, for an audit, and return the tables."""
+    rows: list[tuple[object, ...]] = []
+    totals = Counter[str]()
+    losing = 0
+    for checkout in checkouts:
+        name = checkout.resolve().name.replace("+", "/")
+        commit, states = ci_steps.measure_checkout(checkout)
+        for step, state in states:
+            if state not in {"proposed", "named"}:
+                print(state, name, step.file, step.job, repr(step.text), sep="\t")
+        counts = Counter(state for _, state in states)
+        totals += counts
+        losing += "lost" in counts
+        rows.append((name, commit, *(counts[state] for state in ci_steps.STATES)))
+    rows.append(("total", "", *(totals[state] for state in ci_steps.STATES)))
+    criterion = "applications with a step that is neither run nor named"
+    goal = format_share_goal(criterion, losing, len(checkouts), 0)
     tables = [
-        format_table("Goals", GOAL_HEADER, goals),
-        format_table("Outcomes", ("change", *outcomes), totals),
-        format_table("Each project", header, rows),
+        format_table("Goal", GOAL_HEADER, [goal]),
+        format_table("Steps", ("application", "commit", *ci_steps.STATES), rows),
     ]
-    return "\n".join(["## Results for the projects\n", *tables])
+    return "\n".join(["## Results for the steps of CI\n", *tables])
 
 
 def measure_suite_runs() -> str:
@@ -98,41 +88,28 @@ def measure_flaky_tests() -> str:
 
 
 def main() -> int:
-    """Measure and print each part, and write it to the page. Return 1 if a goal is missed."""
-    applications = load_applications()
+    """Measure and print one part. Return 1 if a goal is missed."""
     parser = argparse.ArgumentParser(prog="python -m bench applications", description=__doc__)
     add = parser.add_argument
-    add("names", nargs="*", metavar="PROJECT", help="measure only these, and write nothing")
-    add("--part", choices=PARTS, help="measure and write only this part of the page")
-    add("--keep", action="store_true", help="keep each project's directory, with its `log`")
+    add("checkouts", nargs="*", type=Path, metavar="CHECKOUT", help="an application's repository")
+    add("--part", choices=PARTS, default=PARTS[0], help="the part to measure")
+    add("--write", action="store_true", help="write the result to the page")
     arguments = parser.parse_args()
-    if unknown := set(arguments.names) - applications.keys():
-        parser.error(f"no project is called {min(unknown)}; choose from {', '.join(applications)}")
-
-    def measure_projects() -> str:
-        machine = format_machine_info(PARENT, os.getloadavg()[0])
-        results = {
-            name: measure_application(name, applications[name], keep=arguments.keep)
-            for name in arguments.names or applications
-        }
-        return "\n".join([format_projects(results), "### Machine\n", *machine])
-
-    parts = zip(PARTS, (measure_projects, measure_suite_runs, measure_flaky_tests), strict=True)
-    only = "projects" if arguments.names else arguments.part
-    status = 0
-    for name, measure in parts:
-        if only not in (None, name):
-            continue
-        try:
-            section = measure()
-        except BenchmarkError as error:
-            parser.exit(2, f"The part {name} was not measured: {error}\n")
-        print(section)
-        if not arguments.names:
-            write_results_section(get_page("applications"), section)
-        if "**missed**" in section:
-            status = 1
-    return status
+    if bool(arguments.checkouts) != (arguments.part == PARTS[0]):
+        parser.error("pass either the checkouts of applications, or another --part")
+    measures = (
+        partial(measure_ci_steps, arguments.checkouts),
+        measure_suite_runs,
+        measure_flaky_tests,
+    )
+    try:
+        section = measures[PARTS.index(arguments.part)]()
+    except BenchmarkError as error:
+        parser.exit(2, f"The part {arguments.part} was not measured: {error}\n")
+    print(section)
+    if arguments.write:
+        write_results_section(get_page("applications"), section)
+    return int("**missed**" in section)
 
 
 if __name__ == "__main__":

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from bench.applications.catalog import Application
-from bench.applications.workspace import create_workspace
+import sys
+import tempfile
+from pathlib import Path
+
+from bench.applications.ci_steps import run_program
 from bench.replay.history import BenchmarkError
 
 TASKS = 6
@@ -31,29 +34,53 @@ fi
 printf '\n\ndef test_half():\n    assert part%s.half(4) == 2\n' $number >> $file
 """
 """Adds a function to the task's module, and a test: odd tasks in a new file, even ones not."""
+SCENARIO = """
+root=$1 python=$2 tasks=$3
+waggle() { "$python" -P -m waggle "$@" >&2; }
+PATH=$(dirname "$python"):$PATH
+export WAGGLE_WORKTREES="$root/worktrees" WAGGLE_WRITABLE="$root/counts"
+git init -q -b main
+git config user.name bench
+git config user.email bench@example.org
+git add -A
+git commit -qm Start
+git init -q -b main --bare ../remote.git
+git remote add origin "$root/remote.git"
+git push -qu origin main >&2
+waggle init
+for number in $(seq 0 $((tasks - 1))); do waggle task add "Task-$number"; done
+waggle work --no-reviewer --agent="sh agent.sh"
+waggle land
+git grep -l 'def half' origin/main -- shop
+"""
+"""Works through the tasks, and prints the modules whose change landed."""
 
 
 def count_suite_runs() -> tuple[int, int]:
     """Return how many runs had tests of every original test file, and how many did not."""
-    files = {"conftest.py": CONFTEST, "shop/__init__.py": "", "../counts/runs": ""}
+    files = {
+        "conftest.py": CONFTEST,
+        "shop/__init__.py": "",
+        "../counts/runs": "",
+        "agent.sh": AGENT,
+        ".gitignore": "__pycache__\n.*_cache\n",
+    }
     for number in range(TASKS):
         files[f"shop/part{number}.py"] = "def total(count):\n    return count * 5\n"
         files[f"tests/test_part{number}.py"] = (
             f"from shop import part{number}\n\n\n"
             f"def test_total():\n    assert part{number}.total(2) == 10\n"
         )
-    with create_workspace(Application(about="", files=files, correct=AGENT)) as workspace:
-        root = workspace.root
-        workspace.reset()
-        workspace.run_waggle("init")
-        for number in range(TASKS):
-            workspace.run_waggle("task", "add", f"Task-{number}")
-        agent = f"--agent=sh {root}/agent/correct.sh"
-        workspace.run_waggle("work", "--no-reviewer", agent, f"--writable={root}/counts")
-        workspace.run_waggle("land")
-        landed = workspace.run("git grep -l 'def half' origin/main", check=False)[1].split()
+    with tempfile.TemporaryDirectory(prefix="waggle-application-") as directory:
+        root = Path(directory).resolve()
+        for name, text in files.items():
+            path = root / "project" / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text.replace("@ROOT@", str(root)))
+        arguments = (str(root), sys.executable, str(TASKS))
+        landed = run_program(root / "project", "sh", "-ec", SCENARIO, "sh", *arguments).split()
         if len(landed) != TASKS:
-            raise BenchmarkError(f"{len(landed)} tasks landed:\n{(root / 'log').read_text()}")
+            raise BenchmarkError(f"only {len(landed)} of {TASKS} tasks landed")
         runs = (root / "counts" / "runs").read_text().splitlines()
     originals = {f"test_part{number}.py" for number in range(TASKS)}
     full = sum(originals <= set(run.split()) for run in runs)

@@ -170,7 +170,8 @@ def _describe_checks(checks: Sequence[ProjectCheck]) -> Iterator[str]:
 def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
     """Return one line about the `checks` that are not run."""
     listed = format_truncated_list([check.keys[-1] for check in checks], 3)
-    return f"waggle does not run {format_count(len(checks), 'step')} of this project's checks: {listed}"
+    count = format_count(len(checks), "step")
+    return f"waggle does not run {count} of this project's checks: {listed}"
 
 
 def announce_unrun_checks(

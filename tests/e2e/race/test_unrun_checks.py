@@ -1,4 +1,4 @@
-"""A check of the project's CI is named until the lines that `init` proposes make it run."""
+"""A check of the project's CI is named until the settings run or skip it."""
 
 from __future__ import annotations
 
@@ -7,21 +7,30 @@ import socket
 
 from tests.support.race.workspace import Workspace
 
-WORKFLOW = "on: push\njobs:\n  ci:\n    steps:\n      - run: sh scripts/lint.sh\n"
+WORKFLOW = "on: push\njobs:\n  tests:\n    steps:\n      - run: sh scripts/lint.sh\n"
 LINT = "! grep -q TODO calc.py\n"
 
 
-def test_proposed_lines_work_when_pasted(workspace: Workspace) -> None:
-    workspace.commit({".github/workflows/ci.yml": WORKFLOW, "scripts/lint.sh": LINT})
-    lines = workspace.json("init")["proposal"]["toml"]
-    assert "sh scripts/lint.sh" in lines
-    assert lines.strip() in workspace.waggle("doctor", "--quick").out
+def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
+    workflow = f"{WORKFLOW}      - uses: someone/scan@v1\n"
+    workspace.commit({".github/workflows/ci.yml": workflow, "scripts/lint.sh": LINT})
+    proposal = workspace.json("init")["proposal"]
+    assert len(proposal["untranslated"]) == 2
+    assert '"ci.yml/tests/someone/scan"' in workspace.waggle("doctor", "--quick").out
+    events = workspace.race("--agent", workspace.write_fixer()).events
+    assert json.dumps(events).count("does not run 2 steps") == 1
 
-    workspace.commit({".waggle.toml": lines})
-    assert workspace.json("init")["proposal"]["toml"] == ""
-    assert "unrun-checks" not in json.dumps(workspace.json("doctor", "--quick"))
+    tests = json.dumps([*proposal["tests"], "sh scripts/lint.sh"])
+    skipped = '"ci.yml/tests/someone/scan" = "needs a token"\n"old.yml" = "gone"\n'
+    workspace.commit({".waggle.toml": f"tests = {tests}\n[skipped]\n{skipped}"})
+    report = json.dumps(workspace.json("doctor", "--quick"))
+    assert "unrun-checks" not in report
+    assert "needs a token" in report
+    assert report.count("unused-skip") == 1
     agent = workspace.write_agent("sloppy", "open('calc.py', 'a').write('# TODO')\n")
-    assert not workspace.race("--agent", agent, status=10).result["passed"]
+    race = workspace.race("--agent", agent, status=10)
+    assert not race.result["passed"]
+    assert "waggle does not run" not in json.dumps(race.events)
 
 
 def test_printed_tests_and_services_are_valid_when_pasted(workspace: Workspace) -> None:

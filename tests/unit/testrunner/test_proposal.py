@@ -1,14 +1,18 @@
-"""The project's own checks are compared with the test commands, and the missing ones proposed."""
+"""Every step of CI is run, skipped, no check or named, and is proposed whole or not at all."""
 
 from __future__ import annotations
 
 import json
+import os
+import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 from tests.support.testrunner.sample_projects import write_project
 
 from waggle.testrunner.discovery.check_trace import explain_early_stop
+from waggle.testrunner.discovery.ci_coverage import CheckSettings
 from waggle.testrunner.discovery.proposal import Proposal, propose_tests
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -38,152 +42,182 @@ def make_workflow(*steps: str | dict[str, object], on: object = "push", **job: o
     return json.dumps({"on": on, "jobs": {"ci": {"steps": listed, **job}}})
 
 
-def propose(root: Path, files: dict[str, str], *tests: str, setup: str | None = None) -> Proposal:
+def propose(root: Path, files: dict[str, str], *tests: str, **settings: Any) -> Proposal:
     """Return the proposal. With an empty environment, every program counts as installed."""
     project = Project(write_project(root, {**FILES, **files}), {})
-    return propose_tests(project, [], tests=tests, setup=setup, commands_max=16)
+    return propose_tests(project, [], CheckSettings(tests=tests, **settings), 16)
+
+
+def list_unrun(proposal: Proposal) -> list[str]:
+    return [check.keys[-1] for check in proposal.checks if check.state == "not run"]
 
 
 @pytest.mark.parametrize(
-    ("step", "command"),
+    ("step", "commands"),
     [
-        ("pytest", "python -m pytest -q"),
-        ("uv run coverage run -m pytest tests/unit", ".venv/bin/python -m pytest"),
-        ("pytest --junitxml=${{ matrix.os }}.xml", "pytest tests"),
-        ("python -m unittest", "pytest"),
-        ("npm run test", "npm test"),
-        ("npx jest --ci", "yarn test"),
-        ("npx eslint .", "npm run all"),
-        ("npm run typecheck", "node --check page.js"),
-        ("mypy src", "make check"),
-        ("ruff check .", "sh scripts/ci.sh"),
-        ("cd web && npm run lint", "npm --prefix web run lint"),
-        ("go test -race -v ./...", "go test ./..."),
-        ("./mvnw -B test", "mvn -o -B test"),
-        ("pip install pytest mypy\necho mypy\nmypy . || true\nruff format .\nmake loop", "true"),
+        ("uv run pytest -v", [".venv/bin/python -m pytest -q"]),
+        ("npm ci\nnpm run lint\nnpm run test", ["npm test", "npm run lint"]),
+        ("./mvnw -B test", ["mvn -o test"]),
+        ("make a", ["(cd web && make b) && make a"]),
+        ("gen\ngit diff --exit-code", ["bash -ec 'gen\ngit diff --exit-code'"]),
+        ("gen\ngit diff --exit-code", ["gen && git diff --exit-code"]),
+        ({"run": "scan", "working-directory": "./web", "env": {"A": "b c", "CI": "true"}},
+         ["cd web && A='b c' scan"]),
+    ],
+)  # fmt: skip
+def test_same_command_covers_a_step(step: Any, commands: list[str], tmp_path: Path) -> None:
+    assert propose(tmp_path, {WORKFLOW: make_workflow(step)}, *commands).checks[0].state == "run"
+
+
+@pytest.mark.parametrize(
+    ("step", "commands"),
+    [
+        ("go test -race ./...", ["go test ./..."]),
+        ("pytest", ["pytest tests", "A=1 pytest", "cd web && pytest", "echo pytest"]),
+        ("pytest", ["pytest || true", "pytest; true", "(pytest); true", "pytest | cat"]),
+        ("pytest", ["exit 0 && pytest", "export A=1 && pytest", "sh -ec 'pytest && a; b'"]),
+        ("pytest", ["! pytest", "pytest &", "sh -c 'pytest\ntrue'"]),
+        ("a\nb", ["a\nb", "a"]),
+        ("grep -v a b", ["grep a b"]),
+        ("eslint 'src/**'", ["eslint src/**"]),
+        ("gen\ngit diff --exit-code", ["git diff --exit-code", "gen"]),
+        ("scan $GITHUB_SHA", ["scan $GITHUB_SHA"]),
+        ({"run": "a | tee log", "shell": "bash"}, ["a | tee log", "bash -ec 'a | tee log'"]),
+        ({"run": "pytest", "env": {"A": "${{ matrix.a }}"}}, ["pytest"]),
+        ({"run": "pytest", "env": "${{ matrix.env }}"}, ["pytest"]),
     ],
 )
-def test_equivalent_command_covers_a_step(step: str, command: str, tmp_path: Path) -> None:
-    assert (
-        propose(tmp_path, {WORKFLOW: make_workflow("pytest", step)}, command, "pytest").unrun == ()
+def test_other_command_does_not(step: Any, commands: list[str], tmp_path: Path) -> None:
+    assert list_unrun(propose(tmp_path, {WORKFLOW: make_workflow(step)}, *commands))
+
+
+def test_env_table_counts_in_both_directions(tmp_path: Path) -> None:
+    files = {WORKFLOW: make_workflow("pytest", {"run": "pytest", "env": {"A": "1"}})}
+    plain, same = propose(tmp_path, files, "pytest", env={"A": "1"}).checks
+    assert (plain.state, same.state) == ("not run", "run")
+    assert "[env] sets A" in plain.reason
+    assert not list_unrun(propose(tmp_path, files, "pytest", "env -u A pytest", env={"A": "1"}))
+
+
+@pytest.mark.parametrize("shell", ["", "bash", "sh"])
+@pytest.mark.parametrize(
+    "script",
+    [
+        "mypy .",
+        "mypy . 2>&1 | tee log",
+        "! mypy . | grep .",
+        "mypy .\necho 'it is done'\n",
+        'if [ -n "$(mypy .)" ]; then exit 1; fi',
+        'test -z "$(mypy .)" || (echo bad && exit 1)',
+    ],
+)
+def test_proposal_agrees_with_the_shell_of_ci(script: str, shell: str, tmp_path: Path) -> None:
+    variables = {"WORD": "it's bad"}
+    workflow = make_workflow(
+        {"run": script, "shell": shell},
+        env=variables,
+        defaults={"run": {"working-directory": "web"}},
     )
-    if command != "true":
-        assert propose(tmp_path, {WORKFLOW: make_workflow(step)}, command).unrun == ()
+    files = {WORKFLOW: workflow, "step": script, "bin/mypy": '#!/bin/sh\n! grep "$WORD" code\n'}
+    (command,) = propose(tmp_path, files).settings.tests
+    assert not list_unrun(propose(tmp_path, files, command))
+    (tmp_path / "bin/mypy").chmod(0o755)
+    environ = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
+    argv = {"": ["bash", "-e"], "bash": ["bash", "-eo", "pipefail"], "sh": ["sh", "-e"]}[shell]
+    for code, status in (("good", 0), ("it's bad", int(shell == "bash" or "tee" not in script))):
+        (tmp_path / "web/code").write_text(code)
+        in_ci = subprocess.call([*argv, "../step"], cwd=tmp_path / "web", env=environ | variables)
+        assert subprocess.call(["sh", "-c", command], cwd=tmp_path, env=environ) == in_ci == status
+
+
+@pytest.mark.parametrize("step", ["npm run all", "make check", "sh scripts/ci.sh", "go vet ./..."])
+def test_known_check_is_proposed_once(step: str, tmp_path: Path) -> None:
+    assert propose(tmp_path, {WORKFLOW: make_workflow(step, step)}).settings.tests == (step,)
 
 
 @pytest.mark.parametrize(
-    ("step", "command"),
+    "step",
     [
-        ("npm run typecheck", "npm test"),
-        ("cd web && npm run lint", "npm run lint"),
-        ("pytest tests/slow", "pytest tests/unit"),
-        ("pytest", "python -m unittest"),
-        ("make check", "pytest"),
-        ("ruff format --check .", "ruff check ."),
-        ("go test -tags integration ./...", "go test ./..."),
-        ("mvn -o -B verify", "mvn -o -B test"),
-        ('test -z "$(gofmt -l .)"', "go test ./..."),
-        ("npm run build", "true"),
+        "npm run check-and-ship", "pytest\n./ship || true", "ssh host pytest", "mvn verify deploy",
+        "make other", "pip install a\nbin/scan", "echo $(scan)", "npm install-test", "cargo build",
+        "mypy ${{ matrix.package }}", "docker compose run app mypy .", "cat <<E\npytest\nE",
+        "npm run lint:fix", "go generate ./...\ngit diff --exit-code",
+        {"uses": "someone/setup-and-scan@v1"}, {"uses": "./.github/actions/setup"}, {"a": "b"},
+        {"run": "mypy .", "working-directory": "../other"}, {"run": "echo", "shell": "python"},
+        {"run": "mypy .", "continue-on-error": True}, {"run": "mypy .", "if": "failure()"},
     ],
-)
-def test_other_step_is_proposed_until_it_runs(step: str, command: str, tmp_path: Path) -> None:
-    files = {WORKFLOW: make_workflow(step)}
-    proposal = propose(tmp_path, files, command)
-    assert proposal.tests == (command, step)
-    assert propose(tmp_path, files, *proposal.tests).unrun == ()
+)  # fmt: skip
+def test_anything_else_is_only_named(step: Any, tmp_path: Path) -> None:
+    proposal = propose(tmp_path, {WORKFLOW: make_workflow(step)})
+    assert proposal.settings.tests == ()
+    assert [(check.state, bool(check.reason)) for check in proposal.checks] == [("not run", True)]
 
 
-@pytest.mark.parametrize(
-    ("step", "obstacle"),
-    [
-        ("npm run check-and-ship", "deploy"),
-        ("mypy ${{ matrix.package }}", "only CI knows"),
-        ("docker compose run app mypy .", "container"),
-        ("for d in a b; do\n  mypy .\ndone", "longer script"),
-        ({"uses": "someone/super-linter@v1"}, "action"),
-        ({"uses": "pre-commit/action@v3"}, "downloads"),
-        ({"run": "mypy .", "working-directory": "../other"}, "directory"),
-    ],
-)
-def test_step_that_cannot_be_translated_is_only_named(
-    step: str | dict[str, object], obstacle: str, tmp_path: Path
-) -> None:
-    files = {WORKFLOW: make_workflow(step), ".pre-commit-config.yaml": "- id: mypy\n"}
-    proposal = propose(tmp_path, files, "pytest")
-    assert proposal.tests == ("pytest",)
-    assert [obstacle in check.obstacle for check in proposal.unrun] == [True]
-
-
-@pytest.mark.parametrize("build", ["vite build", "tsc", "mkdir -p dist && cp a.js dist/"])
-def test_build_before_the_tests_becomes_the_setup(build: str, tmp_path: Path) -> None:
+def test_only_preparation_and_unrelated_workflows_go_unnamed(tmp_path: Path) -> None:
     files = {
-        WORKFLOW: make_workflow("npm ci", "npm run build", "npm test", "npm publish"),
-        "package.json": json.dumps({"scripts": {**SCRIPTS, "build": build}}),
+        WORKFLOW: make_workflow({"uses": "actions/checkout@v4"}, "python -m pip install a\nnpm ci"),
+        ".github/workflows/a.yml": make_workflow("scan", on={"push": {"tags": ["v*"]}}),
+        ".github/workflows/b.yml": make_workflow("scan", on=["schedule"]),
+        ".github/workflows/c.yml": make_workflow("scan", on="new_event"),
+        ".github/workflows/d.yml": make_workflow(uses="other/repository/ci.yml@v1"),
+        ".github/workflows/e.yml": make_workflow(*["echo"] * 501),
+        ".circleci/config.yml": "",
+        "Jenkinsfile": "",
     }
-    proposal = propose(tmp_path, files, "npm test")
-    assert (proposal.tests, proposal.setup) == (("npm test",), "npm ci && npm run build")
-    assert propose(tmp_path, files, "npm test", setup=proposal.setup).unrun == ()
+    named = ["c.yml/ci/scan", "d.yml/ci", "e.yml", ".circleci/config.yml", "Jenkinsfile"]
+    assert list_unrun(propose(tmp_path, files)) == named
 
 
-def test_directory_variables_and_virtual_environment_are_kept(tmp_path: Path) -> None:
-    step = {"run": "uv run mypy .", "env": {"MODE": "a b", "TOKEN": "${{ secrets.T }}"}}
-    workflow = make_workflow(dict(step), defaults={"run": {"working-directory": "./web"}})
-    proposal = propose(tmp_path, {".forgejo/workflows/a.yaml": workflow, ".venv/bin/mypy": ""})
-    assert proposal.tests == ("cd web && MODE='a b' ../.venv/bin/mypy .",)
-
-
-def test_steps_that_cannot_reject_a_change_are_ignored(tmp_path: Path) -> None:
-    files = {
-        WORKFLOW: make_workflow("pytest", {"run": "mypy .", "continue-on-error": True}),
-        ".github/workflows/a.yml": make_workflow("flake8", on={"push": {"tags": ["v*"]}}),
-        ".github/workflows/b.yml": make_workflow("pylint .", on=["schedule"]),
-    }
-    assert propose(tmp_path, files, "pytest").unrun == ()
+def test_keys_skip_a_step_job_or_file_wherever_it_moves(tmp_path: Path) -> None:
+    steps: list[Any] = ['scan "a"', {"name": "Same", "run": "a"}, {"name": "Same", "run": "b"}]
+    keys = list_unrun(propose(tmp_path, {WORKFLOW: make_workflow(*steps)}))
+    assert keys[0] == "ci.yml/ci/scan a"
+    files = {WORKFLOW: make_workflow("npm ci", *reversed(steps))}
+    assert list_unrun(propose(tmp_path, files, skipped={keys[1]: "slow"})) == [keys[2], keys[0]]
+    for key in ("ci.yml", "ci.yml/ci"):
+        states = [item.state for item in propose(tmp_path, files, "a", skipped={key: "x"}).checks]
+        assert states == ["no check", "skipped", "run", "skipped"]
 
 
 def test_gitlab_jobs_inherit_and_include(tmp_path: Path) -> None:
     pipeline = """
-include: [{local: /ci/*.yml}]
-.web: &web {before_script: [cd web]}
-lint: {extends: .web, script: [npm run lint]}
-style: {<<: *web, script: npx stylelint .}
-optional: {script: [flake8], allow_failure: true}
+include: [{local: /ci/**.yml}, {template: SAST.yml}, missing.yml]
+.base: &base {variables: {A: a}}
+types: {retry: 1}
+lint: {extends: .base, variables: {B: b}, script: [npm run lint]}
+style: {<<: *base, script: flake8}
+copy: {script: flake8, variables: !reference [.base, variables]}
+orphan: {extends: .remote, script: flake8}
+child: {trigger: {include: child.yml}}
 """
-    files = {".gitlab-ci.yml": pipeline, "ci/types.yml": "types: {script: [mypy .]}"}
-    expected = ("mypy .", "cd web && npm run lint", "cd web && npx stylelint .")
-    assert propose(tmp_path, files).tests == expected
+    files = {".gitlab-ci.yml": pipeline, "ci/a/types.yml": "types: {script: [mypy .]}"}
+    tests = propose(tmp_path, files).settings.tests
+    assert tests == ("mypy .", "A=a B=b npm run lint", "A=a flake8")
+    names = [key.partition("/")[2] for key in list_unrun(propose(tmp_path, files, *tests))]
+    assert names == ["include SAST.yml", "include missing.yml", "copy", "orphan", "child"]
 
 
-def test_without_ci_the_scripts_and_task_runners_are_proposed(tmp_path: Path) -> None:
-    files = {
-        "tox.ini": "[testenv]\ncommands = pytest {posargs}\n[testenv:typing]\ncommands = mypy .\n",
-        "noxfile.py": 'def lint(session):\n    session.run("flake8", "src", *session.posargs)\n',
-    }
-    proposal = propose(tmp_path, files, "npm test", "pytest")
-    assert proposal.tests[2:] == ("npm run lint", "npm run typecheck", "mypy .", "flake8 src")
+def test_without_ci_the_usual_package_scripts_count(tmp_path: Path) -> None:
+    assert list_unrun(propose(tmp_path, {}, "npm test")) == ["npm run lint", "npm run typecheck"]
 
 
 BOMB = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n},' * 9}]\n" for n in range(30))
 
 
 @pytest.mark.parametrize(
-    ("text", "is_named"),
+    "text",
     [
-        ("a: [", True),
-        ("[" * 50_000, True),
-        ("#" * 300_000, True),
-        (f"{BOMB}on: *a30\njobs: {{a: {{steps: *a30}}}}\nb: {{script: *a30, extends: b}}", False),
-        (
-            "on: push\njobs: {a: 3, b: {steps: [4, {run: [5]}], env: 6}}\ninclude: [[], '\\0']",
-            False,
-        ),
+        "a: [",
+        "[" * 50_000,
+        "#" * 300_000,
+        f"{BOMB}on: *a30\njobs: {{a: {{steps: *a30}}}}\nb: {{script: *a30, extends: b}}",
+        'on: push\njobs: {a: 3, b: {steps: [4, {run: [5]}], env: 6}}\ninclude: [[], "\\0", .]',
     ],
     ids=["malformed", "nested", "large", "aliases", "types"],
 )
 @pytest.mark.parametrize("file", [WORKFLOW, ".gitlab-ci.yml"])
-def test_bad_workflow_is_survived(file: str, text: str, *, is_named: bool, tmp_path: Path) -> None:
-    proposal = propose(tmp_path, {file: text, "package.json": "{}"})
-    assert [check.name for check in proposal.unrun] == ([file] if is_named else [])
+def test_bad_workflow_is_named(file: str, text: str, tmp_path: Path) -> None:
+    assert list_unrun(propose(tmp_path, {file: text, "package.json": "{}"}))
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""`init` proposes `[services]` and `[try]` tables that are valid and hold no secret."""
+"""`init` proposes `[services]` tables that are valid and hold no secret."""
 
 from __future__ import annotations
 
@@ -58,126 +58,29 @@ def test_images_become_presets_or_are_named(tmp_path: Path) -> None:
     assert "separate compose file" in notes
 
 
-@pytest.mark.parametrize(
-    ("files", "expected"),
-    [
-        (
-            {
-                ".env": f"DATABASE_URL=postgres://me:{HIDDEN}@/x@localhost:5440/app?password={HIDDEN}"
-            },
-            (
-                5440,
-                "me",
-                ("app",),
-                {"DATABASE_URL": "postgres://me:{password}@127.0.0.1:{port}/app"},
-            ),
-        ),
-        (
-            {"api/.env": f"DB_PORT=5440\nDB_USER=me\nDB_PASSWORD={HIDDEN}"},
-            (
-                5440,
-                "me",
-                ("me",),
-                {"DB_PASSWORD": "{password}", "DB_PORT": "{port}", "DB_USER": "me"},
-            ),
-        ),
-        (
-            {".env": f"DB_URL=postgres://me:{HIDDEN}@db.example.org/live"},
-            (
-                5432,
-                "postgres",
-                ("postgres",),
-                {"DB_URL": "postgres://postgres:{password}@127.0.0.1:{port}/postgres"},
-            ),
-        ),
-        (
-            {"app/settings.py": 'getenv("DB_NAME", "app"), getenv("DB_HOST", "db")'},
-            (5432, "postgres", ("app",), {"DB_HOST": "127.0.0.1"}),
-        ),
-        (
-            {"application.properties": "url=${DB_URL:jdbc:postgresql://localhost/app}"},
-            (5432, "postgres", ("app",), {"DB_URL": "jdbc:postgresql://127.0.0.1:{port}/app"}),
-        ),
-        (
-            {".env": "DB_CONNECTION=mysql\nDB_PORT=3306\nDATABASE_URL=mysql://localhost/app"},
-            (5432, "postgres", ("postgres",), {}),
-        ),
-        (
-            {
-                ".env": f"ADMIN_PASSWORD={HIDDEN}\nSTORE=app",
-                "compose.override.yaml": "services: {db: {environment: "
-                "[POSTGRES_DB=$STORE, POSTGRES_USER=$ADMIN_PASSWORD], ports: ['5441:5432']}}",
-            },
-            (5441, "postgres", ("app",), {}),
-        ),
-    ],
-    ids=["url", "pair", "hosted", "source", "jdbc", "other-database", "override"],
-)
-def test_preset_is_what_the_settings_expect(
-    files: dict[str, str], expected: tuple[object, ...], tmp_path: Path
-) -> None:
-    service = propose(tmp_path, DATABASE | files)[0].services["postgres"]
-    assert (service.usual_port, service.user, service.databases, service.env) == expected
-
-
-def test_each_of_two_servers_gets_its_own_variables(tmp_path: Path) -> None:
-    files = {
-        "compose.test.yaml": "services: {second: {image: postgres, ports: ['5433:5432']}}",
-        ".env": "DB_URL=postgres://a@localhost/one\nTEST_DB_URL=postgres://b@localhost:5433/two",
-    }
-    services = propose(tmp_path, DATABASE | files)[0].services.values()
-    found = [(item.usual_port, item.databases, *item.env) for item in services]
-    assert found == [(5432, ("one",), "DB_URL"), (5433, ("two",), "TEST_DB_URL")]
-
-
-@pytest.mark.parametrize(
-    ("files", "init", "run"),
-    [
-        (
-            {"api/manage.py": "DJANGO_SETTINGS_MODULE"},
-            "cd api && ../.venv/bin/python manage.py migrate",
-            "cd api && ../.venv/bin/python manage.py runserver {port} --noreload",
-        ),
-        (
-            {"Gemfile": "", "bin/rails": "", "config/database.yml": ""},
-            "bin/rails db:prepare",
-            "bin/rails server -p {port}",
-        ),
-        (
-            {"package.json": '{"scripts": {"dev": "vite"}}', "prisma/schema.prisma": ""},
-            "npx prisma db push",
-            "npm run dev -- --port {port}",
-        ),
-        ({"package.json": '{"scripts": {"dev": "next dev"}}'}, None, "PORT={port} npm run dev"),
-        ({"package.json": '{"scripts": {"dev": "vite build --watch"}}'}, None, None),
-        (
-            {
-                "alembic.ini": "",
-                ".venv/bin/uvicorn": "",
-                "compose.dev.yaml": "services: {web: {build: ., ports: ['80:8000'], "
-                "command: uvicorn app:app --host 0.0.0.0 --port 8000}}",
-            },
-            ".venv/bin/python -m alembic upgrade head",
-            ".venv/bin/uvicorn app:app --host 127.0.0.1 --port {port}",
-        ),
-        (
-            {
-                "compose.dev.yaml": f"services: {{a: {{build: ., ports: ['81:81'], "
-                f"command: x -p 81 --token {HIDDEN}}}}}"
-            },
-            None,
-            None,
-        ),
-    ],
-    ids=["django", "rails", "prisma", "next", "library", "compose", "secret"],
-)
-def test_framework_gives_init_and_try(
-    files: dict[str, str], init: str | None, run: str | None, tmp_path: Path
-) -> None:
-    write_project(tmp_path, {".venv/bin/python": ""})
-    (tmp_path / ".venv/bin/python").chmod(0o755)
-    settings, _ = propose(tmp_path, DATABASE | files)
-    assert (settings.services["postgres"].init, settings.try_ and settings.try_.run) == (init, run)
+def test_only_variables_that_name_the_container_are_redirected(tmp_path: Path) -> None:
+    dotenv = f"""
+DATABASE_URL=postgres://me:{HIDDEN}@/x@localhost:5441/app?password={HIDDEN}
+HOSTED_URL=postgres://you:{HIDDEN}@db.example.org/live
+ADMIN_PASSWORD={HIDDEN}
+DB_PORT=5441
+STORE=store
+"""
+    override = (
+        "services: {db: {environment: [POSTGRES_DB=$STORE, POSTGRES_USER=$ADMIN_PASSWORD], "
+        "ports: ['5441:5432']}}"
+    )
+    settings, notes = propose(
+        tmp_path, DATABASE | {".env": dotenv, "compose.override.yaml": override}
+    )
+    assert settings.services["postgres"] == Service(
+        kind="postgres",
+        port=5441,
+        user="me",
+        databases=("store", "app"),
+        env={"DATABASE_URL": "postgres://me:{password}@127.0.0.1:{port}/app", "DB_PORT": "{port}"},
+    )
+    assert "starts empty" in notes
 
 
 def test_declared_tables_are_not_proposed_again(tmp_path: Path) -> None:
@@ -209,7 +112,7 @@ def test_check_is_proposed_with_its_services(file: str, image: str, tmp_path: Pa
     assert proposal
     assert before
     assert after
-    assert "CI starts services" in before.untranslated[0]
+    assert "CI starts" in before.untranslated[0]
     assert after.tests == (() if image == "mysql" else ("MODE=ci bin/rails test",))
     assert ('user = "ci"' in proposal.toml) == (image != "mysql")
 

@@ -31,7 +31,8 @@ SCRIPTS_MAX = 30
 _SHIPS = re.compile(r"(?i)deploy|publish|(?<!--)release|upload|\bpush|\bjib|\bprod(?:uction)?\b")
 _CHANGES_OR_WAITS = re.compile(r"--(?:fix|write|watch)(?!\S)")
 _UTILITY = re.compile(
-    r"(?:|cd|set|export|echo|printf|exit|true|false|test|'\[+'|grep|tee|cat|wc|diff|git diff)(?: |$)"
+    r"(?:|cd|set|export|echo|printf|exit|true|false|test|'\[+'|grep|tee|cat|wc|diff|git diff)"
+    r"(?: |$)"
 )
 _INTERPRETER = re.compile(r"^(?:python|coverage run(?: -m)?|(?:pnpm|yarn) exec) ")
 _CHECK_SCRIPT = re.compile(r"lint|check|type-?check|types|test:(?:unit|integration|e2e|types)")
@@ -129,7 +130,7 @@ def _find_obstacle(project: Project, check: ProjectCheck, settings: CheckSetting
         return "it may deploy or publish"
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
         extra = ", ".join(sorted(settings.env.keys() - step.variables.keys()))
-        return f"[env] sets {extra}, which this step does not"
+        return f"[env] sets {extra}, which this step does not; `env -u NAME COMMAND` unsets one"
     return _find_unknown_command(project, step)
 
 

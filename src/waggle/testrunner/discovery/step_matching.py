@@ -59,6 +59,7 @@ _DEPENDS_ON_ORDER = re.compile(
 )
 """A command that changes the shell, or inspects what the commands before it did."""
 _SHELL_OPTIONS = re.compile(r"(?:ba)?sh(?: -[eux]+| -[eux]*o pipefail)* -[eux]*c")
+_UNSET = re.compile(r"(?s)env((?: -u \w+)+) ([\w.].*)")
 _EXPRESSION = re.compile(r"\$\{\{[^}]{0,60}\}*|\$\[\[|!reference|\$\{?(?:CI|GITHUB|RUNNER)_\w+\}?")
 
 
@@ -151,8 +152,9 @@ def list_executions(
     # Even with -e, the shell ignores a failure of `a` in `a && b; c`.
     if re.search(r"[;\n]", operators) and ("&&" in operators or not _exits_on_error(shell)):
         return
-    for command in parsed.commands if parsed.is_sequence else ():
-        execution = _describe_command(command, variables)
+    for written in parsed.commands if parsed.is_sequence else ():
+        command, remaining = _apply_unset(written, variables)
+        execution = _describe_command(command, remaining)
         yield execution
         inner_shell = " ".join(command.argv[:-1])
         if _SHELL_OPTIONS.fullmatch(inner_shell):
@@ -160,6 +162,17 @@ def list_executions(
             yield from list_executions(command.argv[-1], inherited, command.directory, inner_shell)
         elif _DEPENDS_ON_ORDER.match(execution.command) and not _is_preparation(command):
             return
+
+
+def _apply_unset(
+    command: SimpleCommand, variables: Mapping[str, str]
+) -> tuple[SimpleCommand, Mapping[str, str]]:
+    """Return the command behind `env -u NAME`, and `variables` without those names."""
+    match = _UNSET.fullmatch(command.text)
+    if match is None:
+        return command, variables
+    remaining = {name: value for name, value in variables.items() if name not in match[1].split()}
+    return parse_script(match[2], command.directory).commands[0], remaining
 
 
 def _split_independent(text: str, directory: str) -> list[SimpleCommand]:
@@ -181,6 +194,8 @@ def _describe_script(
 ) -> Execution:
     """Return `script`, marked with the options of `shell` that can change its exit status."""
     text = script.strip()
+    if _exits_on_error(shell) and re.fullmatch(r"[\w\s./:=,@+-]+", text):
+        text = re.sub(r"\s*\n\s*", " && ", text)
     if _exits_on_error(shell) and re.search(r"[;\n]", text):
         text = f"set -e\n{text}"
     if "pipefail" in shell and "|" in text:
