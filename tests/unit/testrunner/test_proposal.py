@@ -124,7 +124,8 @@ def test_proposal_agrees_with_the_shell_of_ci(script: str, shell: str, tmp_path:
     (tmp_path / "bin/mypy").chmod(0o755)
     environ = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
     argv = {"": ["bash", "-e"], "bash": ["bash", "-eo", "pipefail"], "sh": ["sh", "-e"]}[shell]
-    for code, status in (("good", 0), ("it's bad", int(shell == "bash" or "tee" not in script))):
+    hides_failure = script.startswith("!") if shell == "bash" else "tee" in script
+    for code, status in (("good", 0), ("it's bad", int(not hides_failure))):
         (tmp_path / "web/code").write_text(code)
         in_ci = subprocess.call([*argv, "../step"], cwd=tmp_path / "web", env=environ | variables)
         assert subprocess.call(["sh", "-c", command], cwd=tmp_path, env=environ) == in_ci == status

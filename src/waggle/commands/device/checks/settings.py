@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.device.checks import test_reports
+from waggle.commands.device.checks.ci_steps import check_ci_steps
 from waggle.commands.device.checks.findings import Diagnoses, Diagnosis, make_error, make_warning
 from waggle.commands.device.checks.test_reports import CODE
 from waggle.commands.test_config import build_environment, resolve_test_config
@@ -55,6 +56,7 @@ def verify_settings(
             make_warning("settings", item, "Check its spelling.") for item in loaded.warnings
         ]
         settings = _apply_options(context, loaded.policy, options)
+        findings += check_ci_steps(context, settings)
         if not (settings.tests or settings.slow_tests):
             message = "no tests were found, so changes are not tested"
             next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
