@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
 from tests.support.git.memory import MemoryRepo
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
 from waggle.log.entry import Agent, Body

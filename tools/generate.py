@@ -18,6 +18,7 @@ GENERATORS = {
     "src/waggle/mcp/schema_cache.json": "mcp_schema:generate_schema_cache",
     "src/waggle/api/methods.pyi": "methods_stub:generate_methods_stub",
     "src/waggle/__init__.pyi": "package_stub:generate_package_stub",
+    "src/waggle/onboarding/settings_reference.md": "settings_reference:generate_settings_reference",
     "docs/reference/cli.md": "cli_reference:generate_cli_reference",
     "docs/reference/errors.md": "error_reference:generate_error_reference",
     "docs/reference/limits.md": "limits_reference:generate_limits_reference",

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import answers, memory, modes, pair_review, skill, steering, work_queue
+from bench.clients import answers, draft, memory, modes, pair_review, skill, steering, work_queue
 from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import (
@@ -198,6 +198,7 @@ def main() -> None:
         pair_review.write_section(programs, args.out)
         steering.write_section(programs, args.out)
         answers.write_section(programs, args.out)
+        draft.write_section(programs, args.out)
     print(f"wrote {args.out}")
 
 

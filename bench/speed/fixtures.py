@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from waggle import system
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent, get_body_fields
 from waggle.log.line import encode_body

@@ -22,7 +22,7 @@ from waggle.commands.device.bug import BugReport
 from waggle.commands.device.checks.findings import Diagnosis
 from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.doctor import DoctorReport, Examined
-from waggle.commands.device.init import Initialised
+from waggle.commands.device.init_result import DraftedSettings, Initialised
 from waggle.commands.device.services import DeclaredService, ServiceList
 from waggle.commands.device.skip_refused import Skipped
 from waggle.commands.device.sync import SpaceSynced, Synced
@@ -284,6 +284,7 @@ __all__ = [
     "DistinguishingTest",
     "Distrust",
     "DoctorReport",
+    "DraftedSettings",
     "Durable",
     "EffectApproval",
     "EffectEnd",

@@ -9,5 +9,6 @@ cli_reference    docs/reference/cli.md
 error_reference  docs/reference/errors.md
 limits_reference docs/reference/limits.md
 mcp_reference    docs/reference/mcp.md
+settings_reference  the excerpts of the manual that `init --draft` gives its agent
 markdown         tables for those pages
 """

@@ -12,7 +12,7 @@ from waggle.api.references import CandidateLike, TaskLike
 from waggle.commands.context import Context
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.doctor import DoctorReport
-from waggle.commands.device.init import Initialised
+from waggle.commands.device.init_result import Initialised
 from waggle.commands.device.services import ServiceList
 from waggle.commands.device.sync import Synced
 from waggle.commands.effects.effects import (
@@ -521,10 +521,17 @@ class MethodGroup:
         remote: str | Sequence[str] = ...,
         agent: str | Sequence[str] = ...,
         remove: bool = ...,
+        write: bool = ...,
+        draft: str | None = ...,
+        writable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
+        env: str | Sequence[str] = ...,
+        port: int | Sequence[int] = ...,
+        sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Initialised:
-        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them."""
+        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them. --write adds them to the file and keeps what it already has. With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the result to the agent for up to three rounds, and writes only a draft that passed. Review and commit it yourself. The sandbox options apply only to --draft."""
     def plan(
         self,
         goal: str,

@@ -355,7 +355,10 @@ def _create_context(
 
 def _initialize_store(context: Context) -> None:
     """Create the store and, as `waggle init` does, make the caller its operator."""
-    from waggle.commands.device.init import ensure_operators, initialize_store  # it loads libgit2
+    from waggle.commands.device.store_setup import (  # it loads libgit2
+        ensure_operators,
+        initialize_store,
+    )
 
     try:
         operators = ensure_operators(context)

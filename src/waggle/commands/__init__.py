@@ -18,6 +18,7 @@
   local_servers    warns about the user's own servers that agents can reach
   sandbox_options  the sandbox in which commands run programs
   test_config      the test environment, from options, saved settings and .waggle.toml
+  settings_file    edits .waggle.toml in the working tree
   task_tests       the test suite of one task
 
 Each subpackage holds the commands for one subject:

@@ -3,6 +3,7 @@
   managed_blocks  waggle's content in a user's file: marked lines, a TOML table or a whole file
   jsonc           the same for JSON with comments
   skill           the text for agents: a short note in their instructions, and a skill
+  draft_prompt    the prompt for the agent that drafts .waggle.toml
   installer       edits the files that a client declares; plans all changes before making any
   claude_memory   point Claude Code's memory at a shared directory
 

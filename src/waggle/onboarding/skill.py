@@ -66,6 +66,19 @@ Conflicting values are both shown; resolve a conflict only if you know the answe
 `waggle once KEY -- COMMAND` runs a command at most once across all devices. `waggle ask EFFECT`
 requests one that needs secrets you do not have.
 
+## Set up the project's tests
+
+Do this only if the user asks for it.
+
+1. `waggle init --write` adds waggle's guess to `.waggle.toml`, and prints the path of the settings
+   reference. Read that and the project's CI.
+2. `waggle doctor` runs the uncommitted file and lists the steps of CI. Correct the file until it
+   reports no error, and each step is run or is in `[skipped]` with its real reason. Never drop or
+   weaken a check to pass. Stop after three rounds.
+3. Tell the user what is run, skipped, removed or in `known_failures`, and why. Only the user
+   commits the file, allows a service outside the sandbox, or changes `ports`, `network`, `review`,
+   `agents`, `budget` or `forge`.
+
 ## Handle errors
 
 An error says whether the operation happened, why it failed and the safe next step: follow it. Pass

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.landing.output import format_branch_status
 from waggle.commands.race.demo import build_agent_command, create_demo_project_and_request
 from waggle.commands.race.output import RaceResult, format_race

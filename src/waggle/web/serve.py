@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation, opt
 from waggle.errors import WaggleError
 from waggle.sandbox.landlock import hide_own_process

@@ -20,7 +20,7 @@ from tests.support.state.task_oracle import TaskOracle
 from tests.support.state.task_worker import Job
 
 from waggle import system
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport

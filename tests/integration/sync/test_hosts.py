@@ -14,7 +14,7 @@ from tests.integration.sync.test_git_sync import get_only_remote, read_accepted_
 from tests.support.sync.hosts import Host, create_bare_repo, http_host
 
 from waggle.audit import verify_logs
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import FailureKind

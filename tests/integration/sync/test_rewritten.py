@@ -16,7 +16,7 @@ from tests.integration.sync.test_git_sync import (
     sync,
 )
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote

@@ -23,7 +23,7 @@ import msgspec
 import pytest
 from tests.support.crash.writer import Job
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent

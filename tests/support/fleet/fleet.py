@@ -22,7 +22,7 @@ from msgspec import Struct
 from tests.conftest import START_MS, Forger
 from tests.support.fleet.backends import Backend, InlineExecutor
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.commands.device.sync import SpaceSynced, Synced
 from waggle.errors import WaggleError
 from waggle.git.libgit2 import Objects

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from tests.conftest import World, git
 from tests.support.forge.world import ForgeWorld
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.reconciler import RoundReport, reconcile, sync_log
 from waggle.forge.round import Round

@@ -16,7 +16,7 @@ from typing import Literal
 
 from tests.support.ledger.servers import find_free_port, run_etcd
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.ledger import effects, factory
 from waggle.space import LocalSpace

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.conftest import git
 from tests.support.ledger.servers import find_free_port, run_server
 
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.ledger import factory
 from waggle.ledger.base import Ledger

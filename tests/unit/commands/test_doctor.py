@@ -375,7 +375,7 @@ def test_worktree_with_missing_directory_is_reported(world: World) -> None:
 
 
 def test_store_in_bare_repository_is_healthy(world: World) -> None:
-    from waggle.commands.device.init import initialize_store
+    from waggle.commands.device.store_setup import initialize_store
 
     bare = world.create_repository("bare", "--bare")
     initialize_store(bare, world.runtime)

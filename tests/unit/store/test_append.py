@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.audit import verify_logs
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent

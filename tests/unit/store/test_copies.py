@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.audit import verify_logs
-from waggle.commands.device.init import initialize_store
+from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.log.entry import Agent
 from waggle.logstore.segments import SegmentReader

@@ -28,12 +28,14 @@ from waggle.sandbox.services.run import ServiceRun
 from waggle.state.query_costs import AskEnd
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.files import remove_if_present
+from waggle.utils.files import remove_if_present, write_file
 from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
 ANSWER_BYTES_MAX = 256 * 1024
 """The maximum number of bytes that are read from an answer."""
+_TEMPLATE_TIME_S = 1_000_000_000
+"""The modification time that marks an answer file as untouched."""
 
 
 class ClientAnswer(Struct, frozen=True, kw_only=True):
@@ -46,6 +48,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     process_end: ProcessEnd
     text: str
     """The content of the answer file, or everything the agent said if there is no such file."""
+    is_from_file: bool = False
     is_too_long: bool = False
     """Whether `text` is only the start of the answer, which exceeds ANSWER_BYTES_MAX."""
     final_message: str = ""
@@ -86,16 +89,17 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     timeout_s: float,
     run_label: str,
     answer_file: str | None = None,
+    answer_template: str = "",
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
     """Send `prompt` to an agent in a temporary checkout of `base` in `directory`.
 
     Its output goes to `log_path`. `run_label` becomes WAGGLE_RUN. `answer_file` is a file at the
-    root of the checkout to which it can write its answer. `on_answer` receives the answer of every
-    agent that started, even if it fails or this call is cancelled, so that its cost is always
-    counted. `on_warning` is told which of the client's settings do not apply, and which
-    hosts it was denied.
+    root of the checkout to which it can write its answer. It starts as `answer_template` and counts
+    only once the agent saves it. `on_answer` receives the answer of every agent that started, even
+    if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
+    which of the client's settings do not apply, and which hosts it was denied.
     """
     command = command_lines.resolve_agent_spec(spec)
     tree = await runner.check_out_commit(test_env, directory, base)
@@ -104,8 +108,9 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     login_task = asyncio.create_task(logins.sync_periodically(ended))
     services = ServiceRun("reviewer", test_env.warn)
     try:
-        for stale in (log_path, *([os.path.join(tree.tree, answer_file)] if answer_file else ())):
-            remove_if_present(stale)
+        remove_if_present(log_path)
+        if answer_file:
+            _reset_answer_file(os.path.join(tree.tree, answer_file), answer_template)
         start, stdin = await asyncio.to_thread(
             _build_start_and_stdin,
             test_env,
@@ -141,6 +146,21 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
+
+
+def _reset_answer_file(path: str, template: str) -> None:
+    remove_if_present(path)
+    if template:
+        write_file(path, template.encode())
+        os.utime(path, (_TEMPLATE_TIME_S, _TEMPLATE_TIME_S))
+
+
+def _read_answer_file(tree: str, name: str) -> bytes | None:
+    """Return the start of the file `name`, or None if the agent has not saved it."""
+    content = agent_home.read_file_start(tree, name, ANSWER_BYTES_MAX + 1)
+    if content and os.lstat(os.path.join(tree, name)).st_mtime == _TEMPLATE_TIME_S:
+        return None
+    return content
 
 
 def _build_start_and_stdin(
@@ -182,11 +202,7 @@ def _read_answer(
     on_warning: Callable[[str], object],
 ) -> ClientAnswer:
     command = command_lines.resolve_agent_spec(spec)
-    file_content = (
-        agent_home.read_file_start(tree.tree, answer_file, ANSWER_BYTES_MAX + 1)
-        if answer_file
-        else None
-    )
+    file_content = _read_answer_file(tree.tree, answer_file) if answer_file else None
     reader = _FullTranscriptReader(command.output_format)
     reader.replay_log(log_path)
     reader.finish(process_end.exit)
@@ -205,6 +221,7 @@ def _read_answer(
         summary=reader.summary,
         process_end=process_end,
         text=content[:ANSWER_BYTES_MAX].decode(errors="replace"),
+        is_from_file=file_content is not None,
         is_too_long=len(content) > ANSWER_BYTES_MAX,
         final_message=reader.final_message.text,
     )

@@ -1,6 +1,10 @@
 """Commands that set up, sync and diagnose this device.
 
 init         the `init` command, which creates the store and configures coding agents
+init_result  its result type, and its text
+store_setup  creates the store
+draft        `init --draft`, in which an agent drafts the settings and waggle verifies them
+draft_rules  what such a draft may change
 sync         the `sync` command, which exchanges logs with remotes once
 skip_refused gets a log past a host that refuses part of it
 up           the `up` command, which runs the sync daemon

@@ -40,7 +40,7 @@ from waggle.commands.device.checks.findings import (
 )
 from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.host_probe import delete_leftover_probe_refs, probe_ledger_support
-from waggle.commands.device.init import ensure_store, has_store
+from waggle.commands.device.store_setup import ensure_store, has_store
 from waggle.commands.device.sync import TIMEOUT_S, format_withheld_candidates
 from waggle.commands.operation import operation, opt
 from waggle.commands.queue_notices import UPGRADE_STEP, describe_older_devices, list_older_devices

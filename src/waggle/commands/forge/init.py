@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import Annotated, Any
@@ -12,10 +11,10 @@ import msgspec
 from waggle.catalog.forges import ForgeKind
 from waggle.commands import forge_config
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation, opt
+from waggle.commands.settings_file import SettingsFile, SettingsTable, edit_settings
 from waggle.errors import WaggleError
-from waggle.utils.files import decode_text, open_atomic_write
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.settings import policy
@@ -101,11 +100,10 @@ def forge_init(
     options = {"kind": kind, "url": url, "repository": repository, "label": label, "mode": mode}
     requested = {name: value for name, value in options.items() if value is not None}
     _require_valid_settings(requested)
-    path, remote_url = _get_policy_path(context), forge_config.read_remote_url(context.repository)
-    data = forge_config.read_local_policy_file(context)
-    local = policy.parse_policy(data).policy.forge
+    file = SettingsFile(context)
+    remote_url = forge_config.read_remote_url(context.repository)
     config = forge_config.load_forge_config(context)
-    existing = local or config.active
+    existing = file.policy.forge or config.active
     values = (msgspec.structs.asdict(existing) if existing else {}) | requested
     settings = _detect_missing_settings(context, remote_url, values)
     with closing(forge_config.open_forge_driver(context, settings)) as driver:
@@ -113,7 +111,7 @@ def forge_init(
     was_renamed = access.repository.lower() != settings.repository.lower()
     if was_renamed and is_repository_name(access.repository):
         settings = msgspec.structs.replace(settings, repository=access.repository)
-    updated = data if settings == existing else write_forge_table(data, settings)
+    updated = file.content if settings == existing else write_forge_table(file.content, settings)
     policy.parse_policy(updated)  # the table may have made the file too large
     with closing(forge_config.open_forge_driver(context, settings)) as driver:
         styles = {settings.label: _TASK_LABEL_STYLE, NEEDS_HUMAN_LABEL: _NEEDS_HUMAN_LABEL_STYLE}
@@ -121,9 +119,7 @@ def forge_init(
         for name in missing:
             driver.create_label(name, *styles[name])
     ensure_store(context)
-    if updated != data:
-        with open_atomic_write(path) as file:
-            file.write(updated)
+    is_written = file.write(updated)
     return ForgeInitialized(
         kind=settings.kind,
         url=settings.url,
@@ -131,23 +127,11 @@ def forge_init(
         label=settings.label,
         login=access.login,
         created_labels=missing,
-        written=updated != data,
+        written=is_written,
         active=settings == config.active,
         onto=config.target.name,
         remote=config.target.remote or "origin",
     )
-
-
-def _get_policy_path(context: Context) -> str:
-    work_tree = context.repository.work_tree
-    path = os.path.join(work_tree or "", POLICY_FILE)
-    if work_tree is None or os.path.islink(path) or os.path.isdir(path):
-        raise WaggleError(
-            "environment",
-            f"nothing was changed: {POLICY_FILE} must be a regular file in a working tree",
-            "Run the command in a checkout in which that file is missing or is a regular file.",
-        )
-    return path
 
 
 def _require_valid_settings(values: Mapping[str, Any]) -> None:
@@ -178,16 +162,14 @@ def _detect_missing_settings(
 
 def write_forge_table(data: bytes, settings: ForgeSettings) -> bytes:
     """Return a policy file with `settings`, keeping its comments and everything else in it."""
-    import tomlkit
+    return edit_settings(data, lambda document: _set_forge_table(document, settings))
 
-    text = decode_text(data)
-    document = tomlkit.parse(text.replace("\r\n", "\n"))
-    if "forge" not in document:
-        document["forge"] = tomlkit.table()
-    table: Any = document["forge"]
+
+def _set_forge_table(document: SettingsTable, settings: ForgeSettings) -> None:
+    document.setdefault("forge", {})
+    table = document["forge"]
     for field in msgspec.structs.fields(settings):
         value = getattr(settings, field.name)
         is_always_written = field.name in {*REQUIRED_SETTINGS, "label"}
         if value != table.get(field.name, None if is_always_written else field.default):
             table[field.name] = value
-    return tomlkit.dumps(document).replace("\n", "\r\n" if "\r\n" in text else "\n").encode()

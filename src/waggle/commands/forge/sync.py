@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from waggle.commands import forge_config
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store, has_store
+from waggle.commands.device.store_setup import ensure_store, has_store
 from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeSynced, RoundOptions
 from waggle.commands.landing.suites import build_hook_sandbox

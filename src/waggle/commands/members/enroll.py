@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store, initialize_store
+from waggle.commands.device.store_setup import ensure_store, initialize_store
 from waggle.commands.landing.background_sync import sync_and_get_next_delay
 from waggle.errors import WaggleError
 from waggle.log.invitations import Invitation, certify_replica, decode_secret

@@ -21,7 +21,7 @@ from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.clients import CLIENTS
 from waggle.commands.context import Context
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation
 from waggle.commands.race.launch import build_race_environment, resolve_race_config, run_race
 from waggle.commands.race.output import MAX_RANKS_SHOWN, RaceResult, RunShape, format_race

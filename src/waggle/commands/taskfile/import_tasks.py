@@ -10,7 +10,7 @@ from typing import Annotated, cast, get_args
 import msgspec
 
 from waggle.commands.context import Context, Durable
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.taskfile.render import QUEUE_FILE
 from waggle.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body

@@ -18,7 +18,7 @@ from waggle.agents.races import run_planning
 from waggle.agents.runs.query import ANSWER_BYTES_MAX, ClientAnswer, query_agent
 from waggle.commands import allow_list, sandbox_options
 from waggle.commands.context import Context, Durable
-from waggle.commands.device.init import ensure_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.sandbox_options import SandboxOpt
 from waggle.commands.taskfile.import_tasks import import_queue_file

@@ -16,7 +16,7 @@ from waggle.commands.device.checks.findings import (
     make_note,
     make_warning,
 )
-from waggle.commands.device.init import UNSAFE_FILESYSTEMS, get_filesystem_type
+from waggle.commands.device.store_setup import UNSAFE_FILESYSTEMS, get_filesystem_type
 from waggle.git.subprocess_git import Git
 from waggle.utils.text import format_truncated_list
 

@@ -1,0 +1,123 @@
+"""`init --write` and `init --draft`: the user's file changes only to valid or verified settings."""
+
+from __future__ import annotations
+
+import json
+import signal
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace, wait_until
+
+CURRENT = '# mine\ntests = ["old check"]\nreview = ["db/**"]\n'
+GOOD = f"tests = [{json.dumps(TEST)}]\n"
+BROKEN = f"tests = [{json.dumps(f'{PYTHON} -m no_such_suite')}]\n"
+WORKFLOW = "on: pull_request\njobs:\n  lint:\n    runs-on: ubuntu-latest\n    steps:\n      - {}\n"
+
+
+@pytest.fixture
+def settings(workspace: Workspace) -> Path:
+    """Return the uncommitted settings of a project whose test passes."""
+    workspace.commit({"calc.py": FIX})
+    workspace.write({".waggle.toml": CURRENT})
+    return workspace.repo_root / ".waggle.toml"
+
+
+def save_script(draft: str) -> str:
+    return f"open('.waggle.toml', 'w').write({draft!r})\n"
+
+
+def read_last_draft(error: dict[str, Any]) -> str:
+    return Path(error["next"].partition("The last draft is in ")[2]).read_text()
+
+
+def test_write_adds_to_uncommitted_settings_once(workspace: Workspace) -> None:
+    steps = "run: ruff check .\n      - run: mypy ."
+    workspace.commit({".github/workflows/ci.yml": WORKFLOW.format(steps)})
+    current = f'{CURRENT}slow_tests = ["mypy ."]\n'
+    workspace.write({".waggle.toml": current})
+    assert "waggle init --write" in workspace.waggle("init").out
+    assert workspace.json("init", "--write")["written"] is True
+    assert workspace.json("init", "--write")["written"] is False
+    expected = current.replace('"old check"', '"old check", "ruff check ."')
+    assert (workspace.repo_root / ".waggle.toml").read_text() == expected
+
+
+def test_invalid_file_or_symlink_is_refused(workspace: Workspace, settings: Path) -> None:
+    settings.write_text("tests = [")
+    assert workspace.expect_error("init", "--write")[1]["code"] == "invalid"
+    settings.unlink()
+    settings.symlink_to("elsewhere")
+    assert "regular file" in workspace.expect_error("init", "--write")[1]["message"]
+
+
+def test_draft_needs_the_user_and_a_sandbox(workspace: Workspace) -> None:
+    _, error = workspace.expect_error("init", "--draft", "true", "--sandbox", "none")
+    assert "only in a sandbox" in error["message"]
+    _, error = workspace.expect_error("init", "--draft", "true", env={"WAGGLE_RUN": "1"})
+    assert error["code"] == "not_allowed"
+
+
+def test_agent_corrects_its_draft(workspace: Workspace, settings: Path) -> None:
+    answer = f'Here:\n```toml\n{GOOD}known_failures = ["legacy"]\n[skipped]\ne2e = "no GPU"\n```'
+    agent = workspace.write_agent(
+        "drafter",
+        "import sys\n"
+        "if 'No module named no_such_suite' in sys.stdin.read():\n"
+        f"    sys.exit(print({answer!r}))\n"
+        f"assert open('.waggle.toml').read() == {CURRENT!r}\n{save_script(BROKEN)}",
+    )
+    outcome = workspace.waggle("init", "--draft", agent)
+    assert outcome.status == 0, outcome
+    assert settings.read_text().startswith(GOOD)
+    assert 'review = ["db/**"]' in settings.read_text()
+    for shown in ('your file: tests: "old check"', "# mine", "protects nothing: legacy", "no GPU"):
+        assert shown in outcome.out
+    assert workspace.git("status", "--porcelain") == "?? .waggle.toml"
+
+
+def test_unsettled_step_is_returned_but_does_not_fail(workspace: Workspace, settings: Path) -> None:
+    workspace.commit({".github/workflows/ci.yml": WORKFLOW.format("uses: acme/audit@v1")})
+    script = f"import sys\nprint('I give up' if '<result>' in sys.stdin.read() else {GOOD!r})\n"
+    agent = workspace.write_agent("drafter", workspace.mark_script("round") + script)
+    outcome = workspace.waggle("init", "--draft", agent)
+    assert (outcome.status, workspace.count_marks("round")) == (0, 3), outcome
+    assert "acme/audit" in outcome.out
+    assert settings.read_text().startswith(GOOD)
+
+
+@pytest.mark.parametrize(
+    ("draft", "ending", "reason"),
+    [
+        ("tests = 3\n", "", "line 1"),
+        ("", "", "no `tests`"),
+        (GOOD, "raise SystemExit(3)", "status 3"),
+        (f'{GOOD}[services.db]\nstart = "true"\nstop = "true"\nport = 7001\n', "", "not allowed"),
+    ],
+    ids=["invalid", "no tests", "crash", "no consent"],
+)
+def test_failed_draft_is_kept_aside(
+    workspace: Workspace, settings: Path, draft: str, ending: str, reason: str
+) -> None:
+    agent = workspace.write_agent("drafter", save_script(draft) + ending)
+    status, error = workspace.expect_error("init", "--draft", agent)
+    assert (status, error["happened"]) == (10, "no")
+    assert reason in error["message"]
+    assert (settings.read_text(), read_last_draft(error)) == (CURRENT, draft)
+
+
+@pytest.mark.parametrize("code", ["interrupted", "would_lose"])
+def test_interrupt_or_edit_keeps_the_file(workspace: Workspace, settings: Path, code: str) -> None:
+    script = save_script(GOOD) + workspace.mark_script("saved") + workspace.wait_script("go")
+    running = workspace.start("init", "--draft", workspace.write_agent("drafter", script))
+    wait_until(lambda: workspace.count_marks("saved") > 0, "the agent has saved its draft")
+    settings.write_text("# edited\n")
+    if code == "interrupted":
+        running.process.send_signal(signal.SIGINT)
+    else:
+        workspace.unblock("go")
+    error = running.finish().result["error"]
+    assert error["code"] == code
+    assert (settings.read_text(), read_last_draft(error)) == ("# edited\n", GOOD)
+    assert not workspace.is_agent_running("drafter")

@@ -1,0 +1,23 @@
+"""The settings reference that the package ships for agents, copied from the manual."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+EXCERPTS = (
+    ("how-to/test-an-application.md", "## How a run works", None),
+    ("reference/configuration.md", "## Project settings", "### Options that later commands reuse"),
+    ("reference/services.md", "# Services", "## Networks"),
+)
+"""Each page, the heading at which its excerpt starts, and the one before which it ends."""
+
+
+def generate_settings_reference() -> str:
+    """Return the excerpts without their links, which lead nowhere outside the manual."""
+    parts = ["<!-- Generated from the manual by `make generate`. -->"]
+    for page, start, end in EXCERPTS:
+        text = (DOCS / page).read_text(encoding="utf-8")
+        parts.append(text[text.index(start) : text.index(end) if end else None].strip())
+    return re.sub(r"\[([^][]+)\]\([^)]+\)", r"\1", "\n\n".join(parts)) + "\n"
