@@ -132,7 +132,7 @@ def test_missing_filter_programs_are_reported(world: World) -> None:
     for name in ("a.bin", "b.key"):
         Path(work_tree, name).touch()
     git.run("add", ".")
-    git.run("config", "filter.crypt.smudge", "no-such-crypt smudge")
+    git.run("config", "filter.crypt.smudge", 'KEY=1 "no-such-crypt" smudge')
     bare = Path(work_tree, "..", "bare-path")
     bare.mkdir()
     (bare / "git").symlink_to(shutil.which("git") or "git")

@@ -18,6 +18,7 @@ from waggle.commands.device.checks.findings import (
 )
 from waggle.commands.device.store_setup import UNSAFE_FILESYSTEMS, get_filesystem_type
 from waggle.git.subprocess_git import Git
+from waggle.testrunner.ecosystems.inspection.shell import parse_script
 from waggle.utils.text import format_truncated_list
 
 DISK_BYTES_LOW = 512 * 1024 * 1024
@@ -71,7 +72,7 @@ def check_filters(device: DeviceState) -> Diagnoses:
     rows = git.run(*arguments, ok_statuses=(0, 1)).decode(errors="surrogateescape").split("\0")
     programs = {"lfs": "git-lfs"}  # It may not be configured yet.
     for name, _, command in (row.partition("\n") for row in rows if row):
-        programs[name.split(".", 1)[1].rpartition(".")[0]] = (command.split() or [""])[0]
+        programs[name.split(".", 1)[1].rpartition(".")[0]] = _find_filter_program(command, root)
     for name, program in programs.items():
         if program and shutil.which(program, path=device.environ.get("PATH")) is None:
             paths = git.run("ls-files", "-z", "--", f":(top,attr:filter={name})").split(b"\0")[:-1]
@@ -83,6 +84,15 @@ def check_filters(device: DeviceState) -> Diagnoses:
                 yield make_error(
                     "filters", message, f"Install {program}. Races cannot start without it."
                 )
+
+
+def _find_filter_program(command: str, root: str) -> str:
+    """Return the program of a filter that git runs in `root`, or "" if only a shell can tell."""
+    script = parse_script(command)
+    program = next((item.argv[0] for item in script.commands if item.argv), "")
+    if not script.is_complete or "$" in program or program in {"cd", "exec", "command", "."}:
+        return ""
+    return os.path.join(root, os.path.expanduser(program)) if os.sep in program else program
 
 
 def check_medium(device: DeviceState) -> Diagnoses:
