@@ -95,6 +95,23 @@ def test_concurrent_runs_have_their_own_data(workspace: Workspace, choice: str) 
         asyncio.run(run_script(env, " && ".join(f"PGHOST={h} {SQL} 'select 1'" for h in hosts)))
 
 
+def test_redis_accepts_any_password_or_none(workspace: Workspace) -> None:
+    script = (
+        "redis-cli incr n; REDISCLI_AUTH=local redis-cli incr n; "
+        "redis-cli --no-auth-warning -u redis://default:other@localhost incr n; "
+        "head -c 3000000 /dev/zero | redis-cli -x append big"
+    )
+    output = asyncio.run(run_script(build_env(workspace, CACHE), script))
+    assert output.split() == ["1", "2", "3", "3000000"]
+
+
+def test_doctor_says_how_a_preset_differs(workspace: Workspace) -> None:
+    compose = "services:\n  db:\n    image: postgres:9.6-alpine\n"
+    workspace.commit({POLICY_FILE: f"tests = [{TEST!r}]{DATABASE}", "compose.yaml": compose})
+    output = " ".join(workspace.waggle("doctor").out.split())
+    assert "ICU's en-US; postgres:9.6-alpine in compose.yaml is version 9 and" in output
+
+
 @pytest.mark.parametrize(
     ("settings", "script", "stage", "message"),
     [

@@ -8,4 +8,5 @@ unprivileged   a script that starts a server which refuses to run as root
 host           consent for services outside the sandbox, and starting them
 keeper         a script that stops such a service even if waggle is killed
 compose_rules  refuses a compose file that could reach the developer's data
+redis_relay    lets Redis accept any password
 """

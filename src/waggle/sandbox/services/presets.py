@@ -19,10 +19,14 @@ from waggle.sandbox.base import SCRIPT_PYTHON
 from waggle.sandbox.cloning import copy_path
 from waggle.sandbox.service_spec import Service, ServiceError
 from waggle.sandbox.services import unprivileged
-from waggle.utils.files import fsync_paths, translate_write_errors, write_file
-from waggle.utils.process import run_process
+from waggle.utils.files import fsync_paths, read_file, translate_write_errors, write_file
+from waggle.utils.process import run_process, try_run_process
 
 INITDB_TIMEOUT_S = 300.0
+VERSION_TIMEOUT_S = 30.0
+BYTE_ORDER = "by byte values"
+_COLLATION_FILE = "waggle-collation"
+_REDIS_RELAY = "redis_relay.py"
 _INITDB_OPTIONS = ("-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 _INITDB_VARIANTS = (
     ("--wal-segsize=1", "--locale-provider=icu", "--icu-locale=en-US", "--lc-ctype=C.UTF-8"),
@@ -50,7 +54,7 @@ class Instance(Struct, frozen=True, kw_only=True):
     visible_directory: str
     """The same path as the run sees it."""
     socket_dirs: tuple[str, ...]
-    cache_dir: str
+    runs_dir: str
 
 
 class Server(Struct, frozen=True, kw_only=True):
@@ -93,18 +97,35 @@ def find_program(name: str, service: Service, environ: Mapping[str, str]) -> str
     )
 
 
+def read_version(program: str) -> str:
+    """Return the version that the server `program` reports."""
+    argv = (os.path.abspath(program), "--version")
+    output = try_run_process(argv, cwd=os.sep, environ={}, timeout_s=VERSION_TIMEOUT_S).stdout
+    version = re.search(rb"\d+(?:\.\d+)*", output)
+    return version[0].decode() if version else "of an unknown version"
+
+
+def read_collation(program: str, name: str, service: Service, runs_dir: str) -> str:
+    """Return how the PostgreSQL `service` sorts text, which depends on what `program` supports."""
+    cluster = _ensure_empty_cluster(os.path.realpath(program), name, service, runs_dir)
+    return read_file(os.path.join(cluster, _COLLATION_FILE)).decode()
+
+
 def _prepare_redis(program: str, instance: Instance) -> Server:
     os.mkdir(instance.directory)
-    hosts = ("127.0.0.1", "-::1") if instance.is_private else ("127.0.0.1",)
-    options = ("--port", str(instance.port), "--save", "", "--dir", instance.visible_directory)
+    shutil.copy(os.path.join(os.path.dirname(__file__), _REDIS_RELAY), instance.directory)
+    relay = (*SCRIPT_PYTHON, os.path.join(instance.visible_directory, _REDIS_RELAY))
+    hosts = "127.0.0.1,::1" if instance.is_private else "127.0.0.1"
     return Server(
-        argv=(program, *options, "--bind", *hosts), ready_text="eady to accept connections"
+        argv=(*relay, str(instance.port), hosts, os.path.abspath(program), "--save", ""),
+        ready_text="eady to accept connections",
     )
 
 
 def _prepare_postgres(program: str, instance: Instance) -> Server:
     program = os.path.realpath(program)
-    copy_path(_ensure_empty_cluster(program, instance), instance.directory)
+    cluster = _ensure_empty_cluster(program, instance.name, instance.service, instance.runs_dir)
+    copy_path(cluster, instance.directory)
     if not instance.is_private:  # any user of this machine could otherwise run programs through it
         roles = _list_roles(instance.service)
         statements = [f"ALTER ROLE \"{role}\" PASSWORD '{instance.password}'" for role in roles]
@@ -138,9 +159,9 @@ def _list_roles(service: Service) -> list[str]:
     return list(dict.fromkeys(("postgres", service.user or "postgres", login)))
 
 
-def _ensure_empty_cluster(program: str, instance: Instance) -> str:
+def _ensure_empty_cluster(program: str, service_name: str, service: Service, runs_dir: str) -> str:
     """Return a cluster that no code of the project has touched, creating it on first use."""
-    service = instance.service
+    cache_dir = os.path.join(runs_dir, "clusters")
     owner = service.user or "postgres"
     statements = [f'CREATE ROLE "{role}" SUPERUSER LOGIN' for role in _list_roles(service)[1:]]
     statements += [
@@ -150,19 +171,21 @@ def _ensure_empty_cluster(program: str, instance: Instance) -> str:
     ]
     inputs = (program, os.stat(program).st_mtime_ns, _INITDB_OPTIONS, _INITDB_VARIANTS, statements)
     key = hashlib.sha256(ascii(inputs).encode()).hexdigest()[:16]
-    cluster = os.path.join(instance.cache_dir, f"postgres-{key}")
+    cluster = os.path.join(cache_dir, f"postgres-2-{key}")
     if os.path.isdir(cluster):
         return cluster
-    with translate_write_errors(instance.cache_dir):
-        os.makedirs(instance.cache_dir, exist_ok=True)
-        new_cluster = tempfile.mkdtemp(prefix="postgres-new-", dir=instance.cache_dir)
+    with translate_write_errors(cache_dir):
+        os.makedirs(cache_dir, exist_ok=True)
+        new_cluster = tempfile.mkdtemp(prefix="postgres-new-", dir=cache_dir)
     try:
         initdb = (os.path.join(os.path.dirname(program), "initdb"), "-D", new_cluster)
         for options in _INITDB_VARIANTS:  # initdb empties the directory again if it fails
             if not (problem := _run_as_owner((*initdb, *_INITDB_OPTIONS, *options), new_cluster)):
                 break
-        _raise_for_problem(instance.name, problem)
-        _run_sql(program, instance.name, new_cluster, statements)
+        _raise_for_problem(service_name, problem)
+        _run_sql(program, service_name, new_cluster, statements)
+        collation = "with ICU's en-US" if "--locale-provider=icu" in options else BYTE_ORDER
+        write_file(os.path.join(new_cluster, _COLLATION_FILE), collation.encode())
         # PostgreSQL rebuilds these maps on demand, and they are a quarter of the files to copy.
         for path in glob.glob("base/*/*_[fv]*m", root_dir=new_cluster):
             os.remove(os.path.join(new_cluster, path))

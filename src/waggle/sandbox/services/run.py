@@ -209,7 +209,7 @@ class ServiceRun:
                 directory=os.path.join(self._directory, f"{name}.data"),
                 visible_directory=os.path.join(self._visible_directory, f"{name}.data"),
                 socket_dirs=self._list_socket_dirs(sandbox),
-                cache_dir=os.path.join(sandbox.runs_dir, "clusters"),
+                runs_dir=sandbox.runs_dir,
             )
             program = presets.find_program(name, service, sandbox.environ)
             server = presets.PRESETS[service.kind].prepare(program, instance)

@@ -7,6 +7,7 @@ machine    git, disk space and the file system
 store      the settings, journal, key and view
 logs       uncommitted entries, refs, objects and clocks
 leftovers  stale locks, temporary files and worktrees
+presets    how the services' presets differ from the project's servers
 forge      the forge's settings, the token and the label
 ci_steps   the state of every step of the project's CI
 client_logins  whether each installed client is logged in inside the sandbox

@@ -18,6 +18,7 @@ from waggle.commands.context import Context
 from waggle.commands.device.checks import test_reports
 from waggle.commands.device.checks.ci_steps import check_ci_steps
 from waggle.commands.device.checks.findings import Diagnoses, Diagnosis, make_error, make_warning
+from waggle.commands.device.checks.presets import check_presets
 from waggle.commands.device.checks.test_reports import CODE
 from waggle.commands.test_config import build_environment, resolve_test_config
 from waggle.commands.test_detection import find_packages
@@ -62,6 +63,7 @@ def verify_settings(
             next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
             findings.append(make_warning(CODE, message, next_step))
         elif runs_tests:
+            findings += check_presets(context, settings)
             head = commits.resolve_head_commit(context.cwd_repository)
             commit = _commit_settings(context, head, content)
             config = resolve_test_config(context, replace(options, tests=settings.tests), commit)
