@@ -73,11 +73,11 @@ def find_suspects(sandbox: Sandbox, command: str, output: str) -> list[Withheld]
             is_cause = bool(is_used or re.search(rf"\b{word}", complaints))
             suspects.append(structs.replace(item, is_cause=is_cause))
     suspects += [
-        _describe_path(sandbox, path, is_cause=not _SCRATCH_PATH.search(path))
+        describe_path(sandbox, path, is_cause=not _SCRATCH_PATH.search(path))
         for path in _iter_hidden_paths(sandbox, command, complaints)
     ]
     suspects += [
-        _describe_path(sandbox, path)
+        describe_path(sandbox, path)
         for path in _iter_hidden_paths(sandbox, command, f"{output}\n{command}")
         if not _SCRATCH_PATH.search(path)
     ]
@@ -99,7 +99,7 @@ def find_suspects_in_project(sandbox: Sandbox, command: str = "") -> list[Withhe
     paths = _iter_hidden_paths(sandbox, command, " ".join(mentioned))
     return [
         *(items[name] for name in names if name in mentioned),
-        *(_describe_path(sandbox, path) for path in paths if not _SCRATCH_PATH.search(path)),
+        *(describe_path(sandbox, path) for path in paths if not _SCRATCH_PATH.search(path)),
     ]
 
 
@@ -131,13 +131,15 @@ def _find_withheld_variables(sandbox: Sandbox) -> dict[str, Withheld]:
             f"--env {shlex.quote(name)}",
         )
         for name, value in sorted(settings.environ.items())
-        if passed.get(name) != value and not name.startswith("GIT_CONFIG_")
+        if passed.get(name) != value
+        and not name.startswith("GIT_CONFIG_")
+        and name not in settings.policy.env
     }
 
 
 def _list_redacted_files(sandbox: Sandbox) -> list[Withheld]:
     return [
-        _describe_path(sandbox, file.location.path, "the secrets in " if file.text else "")
+        describe_path(sandbox, file.location.path, "the secrets in " if file.text else "")
         for file in (sandbox.settings.read_files() if sandbox.capabilities.has_own_home else ())
         if file.is_redacted
     ]
@@ -146,7 +148,7 @@ def _list_redacted_files(sandbox: Sandbox) -> list[Withheld]:
 def _find_hidden_variable_paths(sandbox: Sandbox) -> dict[str, Withheld]:
     """Return the variables that name a path that the sandbox hides."""
     return {
-        name: _describe_path(sandbox, value, f"${name} at ")
+        name: describe_path(sandbox, value, f"${name} at ")
         for name, value in sorted(sandbox.settings.environ.items())
         if os.path.isabs(value)
         and not _SHELL_STATE.fullmatch(name)
@@ -166,7 +168,7 @@ def _find_login_suspects(
                 yield item
     ssh_dir = os.path.join(sandbox.settings.home, ".ssh")
     if _SSH_FAILURE.search(output) and sandbox.hides_path(ssh_dir):
-        yield _describe_path(sandbox, ssh_dir)
+        yield describe_path(sandbox, ssh_dir)
 
 
 def _iter_hidden_paths(sandbox: Sandbox, command: str, text: str) -> Iterator[str]:
@@ -183,9 +185,10 @@ def _iter_hidden_paths(sandbox: Sandbox, command: str, text: str) -> Iterator[st
             yield os.path.realpath(path) if path.startswith(f"{root}/") else path
 
 
-def _describe_path(
+def describe_path(
     sandbox: Sandbox, path: str, prefix: str = "", *, is_cause: bool = False
 ) -> Withheld:
+    """Return `path` with the option that passes it. `prefix` starts its label."""
     home = f"{sandbox.settings.home}/"
     shown = (
         f"~/{shlex.quote(path.removeprefix(home))}" if path.startswith(home) else shlex.quote(path)

@@ -85,6 +85,8 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     exposed_paths = [*(find_paths_in_argv(argv, root) if root else ()), *installer.exposed_paths]
     if root and not sandbox.capabilities.keeps_repository_path:
         _copy_project_files(root, tree, _list_project_paths(root, find_paths_in_argv(argv, root)))
+    if root:  # otherwise an empty file, the mount point, would become part of the candidate
+        _copy_project_files(root, tree, _list_project_paths(root, sandbox.policy.readable))
     try:
         sandbox = services.open(sandbox, tree, test_env.entropy) if services else sandbox
         if sandbox.is_proxied:

@@ -19,6 +19,7 @@ from waggle.sandbox.services.run import ServiceRun
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
+from waggle.testrunner.runs.missing_files import describe_missing_files
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.worktree.run_dirs import Worktree
 
@@ -70,6 +71,9 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         services=services,
         broker=broker,
         directory=directory,
+    )
+    logins.add_warnings(
+        describe_missing_files(test_env.sandbox, tree, prompt, task.body.folder or "")
     )
     return start, launch.stdin
 

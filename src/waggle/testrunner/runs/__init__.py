@@ -13,4 +13,5 @@ reads                which files a command read, and what follows from that
 read_observer        observes those reads through access times
 protections          names the protections that are off for a command
 case_store           stores each candidate's test case outcomes on this device
+missing_files        the files that a task or manifest names and a sandbox lacks
 """

@@ -1,0 +1,114 @@
+"""Finds the files that a task or a manifest names, that the user has and a sandbox lacks.
+
+They are only reported. Anyone may have written the text, so it never decides what is mounted.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterator
+from itertools import islice
+
+from waggle.sandbox import mounts
+from waggle.sandbox.base import Sandbox
+from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
+from waggle.sandbox.withheld import Withheld, describe_path
+from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
+from waggle.testrunner.ecosystems.packages.formats import find_format
+from waggle.utils.text import sanitize_line
+from waggle.worktree.run_dirs import Worktree
+
+WORDS_MAX = 5000
+"""How many words of each form are looked up for one text."""
+_PATH_FORMS = (
+    re.compile(r"([\w~./][\w~./@+-]*)"),
+    # A path with spaces is in quotes, or runs from the root or the home directory to a suffix.
+    re.compile(r"""["'`(<](?:\w+:)?([^"'`()<>\n]{1,300})"""),
+    re.compile(r"(?<!\S)(~?/[^\n]{1,300}?\.[A-Za-z]\w{1,4})(?![\w/])"),
+)
+
+
+def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: str, folder: str) -> list[str]:
+    """Return a warning for each file that `tree` lacks and a manifest or the text `task` names.
+
+    `folder` is the directory in which the task was written.
+    """
+    if sandbox.repository.work_tree is None:
+        return []
+    files = CommitFiles(sandbox.repository, tree.base)
+    texts = [("the task", "", task), ("the task", folder, task), *_read_manifests(sandbox, files)]
+    warnings = {}
+    for source, directory, text in texts:
+        for word, path in _find_user_paths(sandbox, directory, text):
+            if remedy := _suggest_remedy(sandbox, tree, files, word, path):
+                message = f"{source} refers to {word}, which the sandbox lacks. If it is needed, "
+                warnings[path] = sanitize_line(message + remedy, 1000)
+    return list(warnings.values())
+
+
+def list_hidden_dependencies(sandbox: Sandbox, commit: str) -> list[Withheld]:
+    """Return the paths outside the project that its manifests name and the sandbox hides."""
+    paths = {
+        path
+        for _, directory, text in _read_manifests(sandbox, CommitFiles(sandbox.repository, commit))
+        for _, path in _find_user_paths(sandbox, directory, text)
+    }
+    return [describe_path(sandbox, path) for path in sorted(paths) if sandbox.hides_path(path)]
+
+
+def _read_manifests(sandbox: Sandbox, files: CommitFiles) -> Iterator[tuple[str, str, str]]:
+    """Yield the path, directory and text of each manifest."""
+    blobs = {path: entry.blob for path, entry in files.entries.items() if _is_manifest(path)}
+    contents = read_blobs(sandbox.repository, list(blobs.values()))
+    for path, blob in blobs.items():
+        yield path, os.path.dirname(path), contents.get(blob, b"").decode(errors="replace")
+
+
+def _is_manifest(path: str) -> bool:
+    if file_format := find_format(path):
+        return not file_format.is_lock
+    return os.path.basename(path) in {"go.work", "pnpm-workspace.yaml"}
+
+
+def _find_user_paths(sandbox: Sandbox, directory: str, text: str) -> Iterator[tuple[str, str]]:
+    """Yield each word of `text` that names one of the user's files, with that file's path."""
+    root = os.path.realpath(sandbox.repository.work_tree or os.devnull)
+    home = sandbox.settings.home
+    text = text.replace("file://", " ").replace("\\ ", " ").replace("$HOME/", "~/")
+    for form in _PATH_FORMS:
+        words = dict.fromkeys(word.rstrip(".") for word in form.findall(text))
+        for word in islice((word for word in words if "/" in word or "." in word), WORDS_MAX):
+            expanded = home + word[1:] if word.startswith("~/") else word
+            path = os.path.normpath(os.path.join(root, directory, expanded))
+            if not os.path.exists(path) or is_within(root, [path]):
+                continue
+            if not (is_within(path, sandbox.private_paths) or is_too_broad_to_expose(path, home)):
+                yield word, path
+
+
+def _suggest_remedy(
+    sandbox: Sandbox, tree: Worktree, files: CommitFiles, word: str, path: str
+) -> str:
+    """Return how to give `tree` the user's `path`, written as `word`, or "" if it has it."""
+    root = os.path.realpath(sandbox.repository.work_tree or os.devnull)
+    is_in_place = sandbox.capabilities.keeps_repository_path
+    grant = f"add {describe_path(sandbox, path).option}"
+    if not is_within(path, [root]):
+        if not is_in_place and not word.startswith(("/", "~")):
+            return f"write it as {shlex.quote(path)}, because runs are in copies of the project"
+        return grant if sandbox.hides_path(path) else ""
+    name = os.path.relpath(path, root)
+    granted = map(os.path.realpath, (*sandbox.policy.readable, *sandbox.policy.writable))
+    if name in files.entries or _has_path(tree, name) or (is_in_place and is_within(path, granted)):
+        return ""
+    commit = "commit it to the branch that agents start from"
+    return f"{commit}, or {grant}" if is_in_place or os.path.isfile(path) else commit
+
+
+def _has_path(tree: Worktree, name: str) -> bool:
+    provisions = mounts.read_provisions(tree) or mounts.Provisions()
+    return is_within(name, (*provisions.mounts, *provisions.links)) or any(
+        os.path.lexists(os.path.join(layer, name)) for layer in mounts.list_tree_layers(tree)
+    )
