@@ -70,7 +70,7 @@ def build_task_suite(
         timeout=timeout_s or saved.timeout or body.timeout_s,
     )
     config = resolve_test_config(context, options, policy_commit)
-    settings = config.settings
+    settings = replace(config.settings, command_paths={})  # the user asks for every command
     if body.tests and not is_local and not tests:  # Other commands are no substitute for its own.
         settings = replace(settings, commands=())
     hidden_dir = saved.exam_files if isinstance(saved, _RaceOptions) else None

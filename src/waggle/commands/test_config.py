@@ -55,6 +55,10 @@ def resolve_test_config(
         commands = commands or detect_test_commands(context, detect_in, setup)
     settings = TestSettings(
         commands=commands,
+        command_paths={
+            context.make_command_portable(command): paths
+            for command, paths in project.test_paths.items()
+        },
         slow_commands=tuple(map(context.make_command_portable, project.slow_tests)),
         setup=setup,
         timeout_s=options.timeout or project.test_timeout or DEFAULT_TEST_TIMEOUT_S,

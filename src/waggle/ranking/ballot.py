@@ -25,7 +25,7 @@ from waggle.ranking.track_records import (
     VoterGroup,
     compute_track_records,
 )
-from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.ranking.verdicts import NAME_CHARS_MAX, Verdict, read_verdicts
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import make_alias_property
 from waggle.utils.text import escape_confusables
@@ -76,6 +76,8 @@ class CheckSummary(Struct, frozen=True):
     """The number of commands that ran on other candidates but not on this one."""
     lacks_cheat_check: bool = False
     """Whether it passes but, unlike other candidates, did not run the mutated tests."""
+    unaffected_commands: int = 0
+    """How many other commands ran only on other candidates, because it leaves their paths alone."""
 
     mends = make_alias_property("fixes")
     taken_back = make_alias_property("restored_paths")
@@ -247,7 +249,9 @@ def _read_candidates(
             track_records.get_group(row.family),
             tallies,
             tuple(opinion for opinion in opinions if opinion.group.key not in voted),
-            _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
+            _summarize_checks(test_runs, expected_checks, verdicts.get(row.fields[0]))
+            if test_runs
+            else UNTESTED,
         )
         item = BallotCandidate(*row.fields, *extra_fields)
         rejection = rejections.get(item.id)
@@ -341,7 +345,9 @@ def _get_comparable_check_name(run: CheckResult) -> str:
     return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
 
 
-def _summarize_checks(runs: Sequence[CheckResult], expected_checks: frozenset[str]) -> CheckSummary:
+def _summarize_checks(
+    runs: Sequence[CheckResult], expected_checks: frozenset[str], verdict: Verdict | None
+) -> CheckSummary:
     """Summarize a candidate's test runs by command.
 
     `expected_checks` names the checks of all candidates. A command that ran in several environments
@@ -373,6 +379,8 @@ def _summarize_checks(runs: Sequence[CheckResult], expected_checks: frozenset[st
         worst.append(min(command_runs, key=_run_sort_key))
     failed += bool(cheated_test)
     skipped = expected_checks - {"", *map(_get_comparable_check_name, runs)}
+    by_paths = verdict.skipped_commands if verdict else ()
+    unaffected = {command for command in skipped if command[:NAME_CHARS_MAX] in by_paths}
     return CheckSummary(
         passed,
         failed,
@@ -389,7 +397,8 @@ def _summarize_checks(runs: Sequence[CheckResult], expected_checks: frozenset[st
         wrong_answers=answers[1],
         cheated_test=cheated_test,
         failed_peer_test=failed_peer_test,
-        skipped_commands=len(skipped - {MUTATED_TESTS}),
+        skipped_commands=len(skipped - unaffected - {MUTATED_TESTS}),
+        unaffected_commands=len(unaffected),
         lacks_cheat_check=MUTATED_TESTS in skipped and not failed,
     )
 

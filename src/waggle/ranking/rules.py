@@ -168,7 +168,7 @@ def get_test_result_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
         tier,
         -checks.breaks,
         checks.fixes,
-        checks.passed,
+        checks.passed + checks.unaffected_commands,  # a wider change is not a better one
         -checks.failed,
     )
     return *order, -bool(checks.failed_peer_test)

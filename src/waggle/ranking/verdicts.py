@@ -74,6 +74,8 @@ class Verdict(Model, frozen=True, kw_only=True):
     """Whether it needs review because tests did not run on it, or did not see its change."""
     commands: Names = ()
     """The test commands that ran on the candidate. Earlier versions did not record them."""
+    skipped_commands: Names = ()
+    """The test commands that did not run on it, because it changes none of their paths."""
     unexcused_failures: Names = ()
     """Names or globs of the tests that fail on the target, perhaps because of the set-up.
 

@@ -196,6 +196,7 @@ def describe_validation_error(error: Exception) -> str:
     if length := re.fullmatch(r"Expected `(str|array)` of length <= (\d+)", message):
         unit = "characters" if length[1] == "str" else "items"
         return f"{path.rstrip('`') or 'it'} has more than {int(length[2]):,} {unit}"
+    message = message.replace("`str | object`", "`str` or `object`")
     message = re.sub(
         r"`(\w+)(?: \| null)?`", lambda match: _TYPE_DESCRIPTIONS.get(match[1], match[0]), message
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import socket
 from collections.abc import Iterator
 
@@ -99,3 +100,92 @@ def test_later_commands_reuse_the_options_of_the_worker(
     assert workspace.expect_error("land")[1]["next"].startswith("Export SHOP_TOKEN")
     assert workspace.json("land", env=SECRET)["already_failing"] == []
     assert workspace.content("main", "calc.py") == FIX.strip()
+
+
+def test_project_variables_apply_only_inside_and_spare_the_client(workspace: Workspace) -> None:
+    check = 'test "$SECRET_KEY $OPENAI_BASE_URL" = "5 mock"'
+    inside = "! grep -qa SECRET_KEY /proc/$PPID/environ"
+    policy = f"""
+        tests = [{f"{check} && {inside} && {TEST}"!r}]
+        setup = {check!r}
+        [env]
+        SECRET_KEY = 5
+        OPENAI_BASE_URL = "mock"
+        PYTHONPATH = "lib"
+    """
+    workspace.commit({POLICY_FILE: policy})
+    script = (
+        "import os\nassert os.environ['SECRET_KEY'] and 'OPENAI_BASE_URL' not in os.environ\n"
+        f"open('calc.py', 'w').write({FIX!r})"
+    )
+    race = workspace.race("--agent", workspace.write_agent("agent", script))
+    assert race.result["winner"]["verdict"]["kind"] == "verified"
+    assert "agents do not get OPENAI_BASE_URL, PYTHONPATH" in race.out
+
+
+BROKEN_BY_FIX = "grep -q -e - calc.py"
+
+
+def commit_test_paths(workspace: Workspace, paths: dict[str, str]) -> str:
+    """Commit settings in which each command of `paths` has one path."""
+    tables = (f"[[tests]]\nrun = {run!r}\npaths = [{path!r}]\n" for run, path in paths.items())
+    return workspace.commit({POLICY_FILE: "".join(tables)})
+
+
+def test_a_winner_runs_the_commands_that_it_skipped_before_it_lands(workspace: Workspace) -> None:
+    commit_test_paths(workspace, {TEST: "*.py", BROKEN_BY_FIX: "web"})
+    race = workspace.race("--agent", workspace.write_fixer(), "--land", status=EXIT_FAILED)
+    assert race.result["winner"]["verdict"]["skipped_commands"] == [BROKEN_BY_FIX]
+    assert BROKEN_BY_FIX in race.result["not_landed"]
+    resumed = workspace.waggle("race", "--resume", "--task", race.result["task"])
+    assert "running tests" not in resumed.out + resumed.err
+    assert "none of its paths changed" in resumed.out
+
+
+def test_the_branch_runs_the_commands_that_a_candidate_skipped(workspace: Workspace) -> None:
+    head = commit_test_paths(workspace, {TEST: "*.py", BROKEN_BY_FIX: "web/**"})
+    workspace.json("init")
+    workspace.json("task", "add", "fix")
+    worked = workspace.waggle("work", "--agent", workspace.write_fixer(), "--max-tasks", "1")
+    assert {check["command"] for check in workspace.entries("check.record")} == {TEST}, worked
+    workspace.waggle("land")
+    assert workspace.git("rev-parse", "main") == head
+
+
+def test_a_change_that_matches_no_command_runs_all(workspace: Workspace) -> None:
+    commit_test_paths(workspace, {TEST: "api", BROKEN_BY_FIX: "web"})
+    race = workspace.race("--agent", workspace.write_fixer(), status=EXIT_FAILED)
+    assert [failure["command"] for failure in race.result["failures"]] == [BROKEN_BY_FIX]
+
+
+def test_running_more_commands_does_not_win_a_race(workspace: Workspace) -> None:
+    commit_test_paths(workspace, {TEST: "api", "test -e calc.py": "*.py", "test -d .": "*.md"})
+    script = f"open('calc.py', 'w').write({FIX!r}); open('README.md', 'w').write('More.')"
+    wide = workspace.write_agent("wide", script)
+    race = workspace.race("--agent", wide, "--agent", workspace.write_fixer())
+    assert race.result["tied"]
+    # TEST fails on the base, so it runs whatever its paths are.
+    verdicts = [item["verdict"] for item in (race.result["winner"], *race.result["rivals"])]
+    assert sorted(verdict["skipped_commands"] for verdict in verdicts) == [[], ["test -d ."]]
+
+
+def test_missing_files_are_named_with_an_option_that_works(workspace: Workspace) -> None:
+    outside = workspace.repo_root.parent / "beside"
+    (outside / "lib").mkdir(parents=True)
+    shot = outside / "Screen shot 1.2.png"
+    shot.touch()
+    workspace.commit({"requirements.txt": "-e ../beside/lib\n"})
+    workspace.write({"specs/design.md": FIX})
+    script = (
+        f"import os, shutil\nos.stat({str(shot)!r}); os.stat('../beside/lib')\n"
+        "shutil.copy('specs/design.md', 'calc.py')"
+    )
+    task = f"Fix calc.py and/or new.py as in {shot} and specs/design.md."
+    command = ("race", task, "--agent", workspace.write_agent("agent", script), "--test", TEST)
+    first = workspace.waggle(*command, "--json")
+    messages = [event.get("message") or "" for event in first.events]
+    advice = [text.rpartition("add ")[2] for text in messages if "the sandbox lacks" in text]
+    assert (first.status, len(advice)) == (EXIT_FAILED, 3), first
+    second = workspace.waggle(*command, *shlex.split(" ".join(advice)), "--json")
+    assert (second.status, "the sandbox lacks" in second.out) == (0, False), second
+    assert "design.md" not in workspace.waggle("diff", second.result["winner"]["id"]).out

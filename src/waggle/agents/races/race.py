@@ -222,7 +222,7 @@ class Race:
         space, body, suite = self.space, self.task.body, self._suite
         base, logs = body.base or "", f"{self.log_dir}/base"
         await suite.require_working_services(base)
-        if stored := baselines.load_current_baseline(space, self.task.id):
+        if stored := baselines.load_current_baseline(space, self.task.id, suite.env_key):
             if stored.keys() >= {*suite.commands}:
                 suite.adopt_baseline(base, stored)
             return
@@ -244,7 +244,7 @@ class Race:
             )
         for warning in warnings:
             self._emit("warning", message=warning)
-        baselines.save_baseline(space, self.task.id, test_runs)
+        baselines.save_baseline(space, self.task.id, test_runs, suite.env_key)
         for part in await asyncio.to_thread(
             describe_untested_parts, self.space, self.task.id, body.base or ""
         ):

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from waggle.errors import BusyError, WaggleError
 from waggle.ranking import candidates, checks
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
+from waggle.ranking.verdicts import read_verdicts
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_planned_tasks, list_runs
 from waggle.state.tasks import Task, is_removed, list_tasks_by_id
@@ -86,7 +87,9 @@ def list_untested_candidates(
 
     def count_checks(candidate: str) -> int:
         environments = checks.list_environments(db, candidate, checker)
-        return sum(entry not in {MUTATED_TESTS, PEER_TESTS} for entry in environments)
+        verdict = read_verdicts(db, [candidate], [space.replica]).get(candidate)
+        skipped = len(verdict.skipped_commands) if verdict else 0
+        return skipped + sum(entry not in {MUTATED_TESTS, PEER_TESTS} for entry in environments)
 
     own_candidates = candidates.list_author_commits(db, task.id, f"{space.replica}/{run.name}")
     return [

@@ -35,6 +35,7 @@ from waggle.testrunner.verdicts.gate import (
     require_runnable_tests,
     run_gate,
 )
+from waggle.testrunner.verdicts.skipped_commands import list_skipped_commands
 from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
@@ -111,16 +112,23 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
     """
     space, is_queued = suite.space, origin.queue_target is not None
     strays = await asyncio.to_thread(load_stray_files, space.repository, origin.base, commit, task)
+    if suite.settings.command_paths and not is_queued:
+        await _establish_baseline(suite, task, origin.base)
+    # A race stores the project's commands in its task, so only a queued task has its own.
+    own_commands = task.body.tests if is_queued else ()
+    skipped = await list_skipped_commands(suite, origin.base, commit, own_commands)
+    selected = suite.without_commands(skipped)
     evidence = replace(
         origin.outcome,
+        skipped_commands=skipped,
         required_commands=task.body.tests,
         stray_files=strays,
         may_want_script=may_ask_for_script(task.prompt),
     )
     visible = hidden = CheckRuns()
     if suite.commands and not is_queued:
-        old, visible = await run_base_tests(suite, task, commit, origin)
-        base = await suite.test_commit(origin.base, "base")
+        old, visible = await run_base_tests(suite, task, commit, origin, skipped)
+        base = await selected.test_commit(origin.base, "base")
         evidence = replace(evidence, runs={"base": base.suite, "old": old.suite})
     if hidden_suite := build_hidden_suite(suite, task):
         renamed = replace(origin, name=f"{origin.name}{HIDDEN_LOG_SUFFIX}")
@@ -137,7 +145,7 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
         evidence=evidence,
         may_derive=is_queued,
     )
-    gate = await run_gate(suite, request)
+    gate = await run_gate(selected, request)
     if is_queued and gate.own:
         visible = CheckRuns(gate.own.test_runs, suite.compute_notes_name(origin.base))
     return Judgement(gate=gate, visible=visible, hidden=hidden)
@@ -158,21 +166,27 @@ def build_hidden_suite(suite: SuiteRunner, task: Task) -> SuiteRunner | None:
     return SuiteRunner(suite.space, suite.environments, settings, suite.directory, hidden.directory)
 
 
+async def _establish_baseline(suite: SuiteRunner, task: Task, base: str) -> str:
+    """Make the result on `base` known to `suite`, and return the name of the notes that hold it."""
+    stored = baselines.load_current_baseline(suite.space, task.id, suite.env_key)
+    if base == task.body.base and stored.keys() >= {*suite.commands}:
+        suite.adopt_baseline(base, stored)
+        return task.id
+    await suite.run_baseline(base)
+    return suite.compute_notes_name(base)
+
+
 async def run_base_tests(
-    suite: SuiteRunner, task: Task, commit: str, origin: Origin
+    suite: SuiteRunner, task: Task, commit: str, origin: Origin, skipped: tuple[str, ...] = ()
 ) -> tuple[TestedTree, CheckRuns]:
-    """Run the tests of the base on the work in `commit`.
+    """Run the tests of the base on the work in `commit`, except the `skipped` commands.
 
     Return the result, and its runs as they are recorded: one that proves nothing has failed.
     """
-    space, base, notes = suite.space, origin.base, task.id
-    stored = baselines.load_current_baseline(space, notes)
-    if base == task.body.base and stored.keys() >= {*suite.commands}:
-        suite.adopt_baseline(base, stored)
-    else:
-        await suite.run_baseline(base)
-        notes = suite.compute_notes_name(base)
-        stored = baselines.load_baseline(space, notes)
+    space, base = suite.space, origin.base
+    notes = await _establish_baseline(suite, task, base)
+    stored = baselines.load_baseline(space, notes)
+    suite = suite.without_commands(skipped)
     os.makedirs(space.get_run_path(task.id), exist_ok=True)
     work_paths = read_allowed_and_denied_globs(space.refresh_view(), task)
     logs = space.get_run_path(task.id, origin.name)

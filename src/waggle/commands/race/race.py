@@ -260,10 +260,15 @@ def _land_winner(
     elif result.equals and finding.kind not in {"better", "disagree"}:
         reason = f"{result.equals} different candidates pass all tests"
     else:
+        pending = settings.slow_commands
+        if result.winner.verdict and len(result.winner.verdict.commands) < len(
+            {*settings.commands}
+        ):
+            pending = (*settings.commands, *pending)  # a skipped one may need the others
         work_settings = msgspec.structs.replace(
             collect_test_options(context, options, WorkSettings),
             tests=settings.commands,
-            slow_tests=settings.slow_commands,
+            slow_tests=tuple(dict.fromkeys(pending)),
             setup=settings.setup,
             results=settings.report_globs,
         )

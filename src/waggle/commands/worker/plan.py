@@ -7,6 +7,7 @@ import re
 import shlex
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Annotated
 
@@ -35,6 +36,7 @@ from waggle.utils.grouping import group_by
 from waggle.utils.model import Model
 from waggle.utils.parsing import format_byte_limit
 from waggle.utils.text import escape_invisible, sanitize_line, shorten_id
+from waggle.workqueue.settings.policy import read_policy
 from waggle.worktree import commits
 
 PROPOSED_TASKS_MAX = 50
@@ -223,10 +225,12 @@ def _request_proposal(
         raise WaggleError(
             "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
         )
-    base, test_env = (
-        commits.resolve_head_commit(context.cwd_repository),
-        sandbox_options.build_test_environment(context, options),
-    )
+    base = commits.resolve_head_commit(context.cwd_repository)
+    with suppress(WaggleError):  # planning needs no valid test settings
+        options = msgspec.structs.replace(
+            options, env=read_policy(context.repository, base).policy.env
+        )
+    test_env = sandbox_options.build_test_environment(context, options)
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
     allow_list.announce_allow_list(context, test_env.sandbox)
     if not test_env.sandbox.capabilities.hides_files:

@@ -27,6 +27,8 @@ class TestSettings(Struct, frozen=True, kw_only=True):
     """How the tests of a project or task run."""
 
     commands: tuple[str, ...] = ()
+    command_paths: dict[str, tuple[str, ...]] = {}
+    """For some commands, the globs of which a candidate must change one to run them."""
     slow_commands: tuple[str, ...] = ()
     """Commands that run only on the integration branch, and before a race's winner lands."""
     setup: str | None = None

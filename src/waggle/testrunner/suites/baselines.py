@@ -50,6 +50,8 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     passed_alone: tuple[str, ...] = ()
     timed_out: bool = False
     format: int = 1
+    env_key: tuple[str, ...] = ()
+    """The `[env]` table of a race, whose notes are named after its task."""
 
     def to_command_result(self) -> CommandResult:
         """Return this result as verdicts use it."""
@@ -142,7 +144,9 @@ def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
     return None
 
 
-def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
+def save_baseline(
+    space: LocalSpace, task: str, test_runs: Iterable[TestRun], env_key: tuple[str, ...] = ()
+) -> None:
     """Store the results on the base, to compare candidates with."""
     baseline = {
         test_run.command: BaselineRun(
@@ -155,6 +159,7 @@ def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) ->
             passed_alone=test_run.passed_alone,
             timed_out=test_run.ended.timed_out,
             format=_FORMAT,
+            env_key=env_key,
         )
         for test_run in test_runs
     }
@@ -174,10 +179,16 @@ def has_baseline(space: LocalSpace, task: str) -> bool:
     return os.path.exists(space.get_run_path(task, _BASELINE_FILE))
 
 
-def load_current_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
+def load_current_baseline(
+    space: LocalSpace, task: str, env_key: tuple[str, ...]
+) -> dict[str, BaselineRun]:
     """Return the stored results that this version can compare candidates with."""
     stored = load_baseline(space, task)
-    return {command: result for command, result in stored.items() if result.format == _FORMAT}
+    return {
+        command: result
+        for command, result in stored.items()
+        if result.format == _FORMAT and result.env_key == env_key
+    }
 
 
 def discard_baseline(space: LocalSpace, task: str) -> None:

@@ -9,7 +9,7 @@ import asyncio
 import os
 import tempfile
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from hashlib import blake2b
 
@@ -72,6 +72,7 @@ class SuiteRunner:
         self.environments = environments
         self.settings = settings
         self.commands = settings.commands
+        self.env_key = environments.base_env.sandbox.policy.env_key
         self.directory = directory
         self.race_task: str | None = None
         """The race whose directory gets the logs, for `clean` to free. It stores no result."""
@@ -83,12 +84,27 @@ class SuiteRunner:
         """Shows how much reporting each command tolerates, and how many tests it has."""
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
         self._running: dict[str, asyncio.Lock] = {}
+        self._full_suite: SuiteRunner | None = None
+        self._partial_suites: dict[tuple[str, ...], SuiteRunner] = {}
+
+    def without_commands(self, skipped: Collection[str]) -> SuiteRunner:
+        """Return a runner for the other commands. It uses these results, but never adds to them."""
+        if not skipped:
+            return self
+        commands = tuple(command for command in self.commands if command not in skipped)
+        settings = replace(self.settings, commands=commands)
+        suite = self._partial_suites.setdefault(
+            commands, SuiteRunner(self.space, self.environments, settings, self.directory)
+        )
+        suite.race_task = self.race_task
+        suite._full_suite, suite._baseline = self, self._baseline  # noqa: SLF001 - the same class
+        return suite
 
     def compute_notes_name(self, commit: str) -> str:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
         tree = commits.get_tree_id(self.space.repository, commit)
         parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
-        parts += self.environments.base_env.sandbox.policy.env_key
+        parts += self.env_key
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
     def find_cached_result(self, commit: str) -> TestedTree | None:
@@ -98,6 +114,10 @@ class SuiteRunner:
         """
         if not self.commands:
             return TestedTree(SuiteRun())
+        if self._full_suite and (full := self._full_suite.find_cached_result(commit)):
+            results = {command: full.suite.commands[command] for command in self.commands}
+            test_runs = tuple(run for run in full.test_runs if run.command in results)
+            return TestedTree(build_suite_run(results), test_runs)
         notes = self.compute_notes_name(commit)
         if notes in self._tested:
             self._tested.move_to_end(notes)

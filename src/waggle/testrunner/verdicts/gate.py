@@ -79,7 +79,7 @@ class GateResult(Struct, frozen=True, kw_only=True):
     def has_passed_in_full(self) -> bool:
         """Whether the candidate's tree passed a full run, and the candidate may land."""
         own, verdict = self.evidence.runs.get("own"), self.verdict
-        if own is None or own.is_derived or own.setup_error:
+        if own is None or own.is_derived or own.setup_error or self.evidence.skipped_commands:
             return False
         has_new_failures = find_new_failures(self.evidence.runs["base"], own, self.evidence.excuses)
         return not has_new_failures and (verdict.is_accepted or verdict.awaits_review)
@@ -134,6 +134,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         flaky_tests=keep_safe(verdict.flaky_tests),
         caveats=keep_safe(verdict.caveats),
         commands=keep_safe(verdict.commands),
+        skipped_commands=keep_safe(verdict.skipped_commands),
         edited_tests=keep_safe(verdict.edited_tests),
         added_packages=keep_safe(verdict.added_packages),
         stray_files=keep_safe(verdict.stray_files),
@@ -162,8 +163,13 @@ class _GateRuns:
         before, after = self.mixer.get_tree(self.base), self.mixer.get_tree(self.commit)
         paths = before.list_changed_paths(after)
         has_only_prose = all(is_prose(path, frozenset()) for path in paths)
+        skipped = [
+            f"not run, because none of its paths changed: `{command}`"
+            for command in self.request.evidence.skipped_commands
+        ]
         return replace(
             self.request.evidence,
+            caveats=(*self.request.evidence.caveats, *skipped),
             change=change,
             changed_path_count=len(paths),
             changes_only_prose=has_only_prose and not (change.code or change.harness),

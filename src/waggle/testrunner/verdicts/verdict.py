@@ -89,6 +89,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     changes_only_prose: bool = False
     uncounted_commands: tuple[str, ...] = ()
     """Commands that do not run on the branch, so their tests are not part of its test count."""
+    skipped_commands: tuple[str, ...] = ()
+    """Commands that are in none of the runs, because it changes none of their paths."""
     target_has_other_tests: bool = False
     """Whether earlier candidates changed the tests between the target and the start commit."""
     runs: Mapping[RunName, SuiteRun] = {}
@@ -472,6 +474,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
         added_packages=_limit_names(evidence.added_packages, sort=False),
+        skipped_commands=_limit_names(evidence.skipped_commands, sort=False),
         stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
         caveats=() if verdict.kind == "failed" else _limit_names(evidence.caveats, sort=False),
         flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),

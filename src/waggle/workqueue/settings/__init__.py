@@ -6,4 +6,5 @@ env_table       its [env] table
 test_config     the test environment as one value, and its options
 git_policy      signing and sign-off
 ci_files        the files that configure a team's CI
+test_entries    test commands with their paths
 """

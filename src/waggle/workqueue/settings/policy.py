@@ -43,12 +43,12 @@ from waggle.workqueue.settings.forge_settings import (
     find_invalid_setting,
     list_missing_settings,
 )
+from waggle.workqueue.settings.test_entries import GLOBS_MAX, read_test_entries
 from waggle.worktree.commits import open_common_git, read_blobs
 
 POLICY_FILE = ".waggle.toml"
 POLICY_BYTES_MAX = 256 * 1024
 COMMANDS_MAX = 16
-GLOBS_MAX = 256
 HOSTS_MAX = 256
 PORTS_MAX = 64
 SECONDS_MAX = 10_000_000
@@ -77,6 +77,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
 
     tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """Commands that must pass, for each candidate and for the branch."""
+    test_paths: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="tests.paths")
+    """The `paths` of those entries of `tests` that have any, by command."""
     slow_tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """Commands that must pass only for the branch, and before a race's winner lands."""
     setup: Line | None = None
@@ -174,7 +176,8 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
 
 def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
     """Return the policy in `document`. Raise `ValidationError`."""
-    settings = dict(document)
+    commands, paths = read_test_entries(document)
+    settings = {**document, "tests": commands, "tests.paths": paths}
     if env := get_table(document, "env"):
         settings["env"] = env_table.format_values(env)
     return msgspec.convert(settings, WorkPolicy)
@@ -516,12 +519,15 @@ def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
 def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
     """Name the `TEST_SETTINGS` that differ between two policies, or return "" if none does."""
     names = [f"`{name}`" for name in TEST_SETTINGS if getattr(before, name) != getattr(after, name)]
+    if before.test_paths != after.test_paths:
+        names.append("`paths`")
     return f"{', '.join(names)} in {POLICY_FILE}" if names else ""
 
 
 def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
     settings = msgspec.structs.asdict(policy)
     settings["try"] = settings.pop("try_")
+    settings["tests.paths"] = settings.pop("test_paths")
     for table in ("budget", "forge"):
         if (struct := settings.pop(table)) is not None:
             values = msgspec.structs.asdict(struct)
