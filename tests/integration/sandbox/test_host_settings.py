@@ -192,8 +192,9 @@ def test_doctor_explains_why_the_tests_fail_only_in_the_sandbox(workspace: Works
         )["diagnoses"]
         return [item for item in diagnoses if item["code"] == "sandbox-tests"]
 
-    script = 'cat calc.py; rm calc.py; test -n "$SHOP_TOKEN"'
-    workspace.commit({"check.sh": script, ".waggle.toml": 'tests = ["sh check.sh"]\n'})
+    script = 'rm calc.py; test -n "$SHOP_TOKEN"'
+    settings = 'tests = ["sh check.sh"]\nplaceholder_tests = true\n'
+    workspace.commit({"check.sh": script, ".waggle.toml": settings})
     finding = diagnose()[-1]
     assert "fails in the sandbox but passes outside it" in finding["what"]
     assert "--env SHOP_TOKEN" in finding["next_step"]
