@@ -13,9 +13,7 @@ A test that is a standalone script and reports no test cases is judged by its ex
 
 from __future__ import annotations
 
-import posixpath
 import re
-import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import blake2b
@@ -24,6 +22,10 @@ from msgspec import Struct
 
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import ExpectedValue
+from waggle.testrunner.ecosystems.inspection.shell import (
+    join_path,
+    parse_script,
+)
 
 MUTATIONS_MAX = 30
 """Maximum number of mutated tests, because each failure takes time to report. 0 disables them."""
@@ -206,21 +208,18 @@ def _list_separator_offsets(name: str) -> list[int]:
 
 def find_script_path(command: str) -> str | None:
     """Return the path of the script that `command` runs, or None if it does anything else."""
-    cd_match = re.match(r"cd ([\w./-]+) && ", command)
-    command = command[cd_match.end() :] if cd_match else command
-    if re.search(r"[|&;<>()`$*?\n]|OPTIMIZE", command):
+    script = parse_script(command)
+    if not script.is_sequence or not script.commands or re.search(r"[$*?;\n]|OPTIMIZE", command):
         return None
-    try:
-        argv = shlex.split(command)
-    except ValueError:  # the shell will report it
+    *earlier, last = script.commands
+    if last.redirections or any(step.argv[:1] != ("cd",) for step in earlier):
         return None
-    while argv and re.match(r"\w+=", argv[0]):
-        argv.pop(0)
+    argv = last.argv
     for index, word in enumerate(argv):
         before = " ".join(argv[:index])
         if any(
             word.endswith(script_format.suffix) and re.fullmatch(script_format.interpreter, before)
             for script_format in _SCRIPT_FORMATS
         ):
-            return posixpath.normpath(posixpath.join(cd_match[1] if cd_match else "", word))
+            return join_path(last.directory, word)
     return None

@@ -9,18 +9,17 @@ import os
 import re
 import shlex
 
-from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
+from waggle.testrunner.ecosystems import MARKERS, TOOLS
+from waggle.testrunner.ecosystems.inspection.shell import (
+    SimpleCommand,
+    parse_script,
+)
 from waggle.utils.files import iter_parent_dirs
 
-_LEADING_CD = re.compile(r"\s*\(?\s*(?:cd|pushd)\s+([^\s;&|)]+)")
 PATH_WORD = re.compile(r"[\w.@+/-]+")
 TASK_RUNNERS = [
-    (re.compile(rf"\b{program}\b"), files)
-    for ecosystem in ECOSYSTEMS
-    for program, files in ecosystem.task_runners
+    (re.compile(rf"\b(?:{tool.program})\b"), tool.task_files) for tool in TOOLS if tool.task_files
 ]
-_BACKGROUND_OPERATOR = re.compile(r"(?<!&)&(?!&)")
-"""A command that runs in the background. A preceding `cd` would apply to it alone."""
 
 
 def infer_command_dir(command: str, root: str, directory: str) -> str:
@@ -67,14 +66,18 @@ def prepend_cd(directory: str, command: str) -> str:
     """Return a command that runs `command` in `directory` when started from the root."""
     if not directory:
         return command
-    grouped = f"({command})" if _BACKGROUND_OPERATOR.search(command) else command
+    # The `cd` would apply only to a command that runs in the background.
+    has_background_job = any(step.operator == "&" for step in parse_script(command).commands)
+    grouped = f"({command})" if has_background_job else command
     return f"cd {shlex.quote(directory)} && {grouped}"
 
 
 def parse_leading_cd(command: str) -> str:
     """Return the directory that `command` first changes to, or "" if it does not."""
-    match = _LEADING_CD.match(command)
-    return os.path.normpath(match[1].strip("'\"")) if match else ""
+    match parse_script(command).commands:
+        case (SimpleCommand(argv=("cd" | "pushd", *_, target)), *_):
+            return os.path.normpath(target)
+    return ""
 
 
 def strip_leading_cd(directory: str, command: str) -> str:

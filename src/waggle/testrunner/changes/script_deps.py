@@ -15,13 +15,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 
 from waggle.testrunner.changes.path_classifier import PROSE_FILE_NAME, SOURCE_SUFFIXES, is_test_path
 from waggle.testrunner.changes.relative_paths import PATH_WORD, TASK_RUNNERS, parse_leading_cd
-from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND, TOOLS
 
 DEPTH_MAX = 4
 SCRIPTS_READ_MAX = 200
 """Maximum number of scripts that are read."""
 _INTERPRETERS = "|".join(program for ecosystem in ECOSYSTEMS for program in ecosystem.interpreters)
-_RUNNERS = "|".join(runner for ecosystem in ECOSYSTEMS for runner in ecosystem.runners)
 _SHELL_SUFFIXES = (".sh", ".bash", ".zsh", ".fish", ".mk", ".ps1", ".bat", ".cmd")
 _EXECUTED_FILE = re.compile(
     rf"(?:^|[\s;&|('\"`/])(?:{_INTERPRETERS}|sh|bash|zsh|source|include|\.)"
@@ -29,7 +28,7 @@ _EXECUTED_FILE = re.compile(
     re.MULTILINE,
 )
 """A file that is passed to an interpreter, a shell or make to be run."""
-_RUNNER_ARGUMENTS = re.compile(rf"\b(?:{_RUNNERS})\b([^|;&\n]*)")
+_RUNNER_ARGUMENTS = re.compile(rf"\b(?:{REPORTING_COMMAND})\b([^|;&\n]*)")
 """The arguments of a test runner."""
 _TESTED_SOURCE = re.compile(
     "|".join(
@@ -74,8 +73,8 @@ _TEST_CODE = re.compile(
 )
 """Matches source code that tests something."""
 _TEST_DRIVER_CODE = re.compile(
-    rf"\b(?:diff|cmp|comm|{_RUNNERS}|{_INTERPRETERS}"
-    rf"|{'|'.join(program for ecosystem in ECOSYSTEMS for program, _ in ecosystem.task_runners)})\b"
+    rf"\b(?:diff|cmp|comm|{REPORTING_COMMAND}|{_INTERPRETERS}"
+    rf"|{'|'.join(tool.program for tool in TOOLS if tool.task_files)})\b"
     r"|\b(?:check|expect|fail|test|verify)\w*\s*\(\)"
 )
 """Matches a shell script that starts test runners or supports tests."""

@@ -14,7 +14,9 @@ from itertools import pairwise
 
 from msgspec import Struct, structs
 
+from waggle.testrunner.ecosystems.check_tools import CheckTool
 from waggle.testrunner.ecosystems.inspection import checks, tasks
+from waggle.testrunner.ecosystems.inspection.shell import join_path, parse_script
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.text import sanitize_line
 
@@ -29,10 +31,6 @@ CHECK_NAME = re.compile(
     r"|mypy|tsc|style)(?![a-z])"
 )
 """Matches the name of a script or target that checks something."""
-_TOKEN = re.compile(
-    r"""(?:'[^']*'|"(?:[^"\\]|\\.){0,999}"|\$\([^()]*\)|\$\{\{[^{}]*\}\}|(?!&&)[^;\n()])+|[()]"""
-)
-_KEYWORD = re.compile(r"^(?:(?:if|then|else|elif|do|time|exec|!|\{)\s+)+")
 _USUAL_TARGETS = frozenset(("test", "tests", "spec", "src", "lib"))
 """Directories that, as a tool's only arguments, stand for the whole package."""
 
@@ -57,24 +55,13 @@ class Invocation(Struct, frozen=True, kw_only=True):
 
 def split_script(script: str, directory: str = "") -> Iterator[Step]:
     """Yield the commands of a shell script that starts in `directory`, following `cd`."""
-    text = re.sub(r"(?m)^[ \t]*#.*| #[^'\"\n]*$", "", script[:SCRIPT_CHARS_MAX])
-    outer: list[str] = []
-    for token in _TOKEN.findall(text.replace("\\\n", " ")):
-        command = _KEYWORD.sub("", " ".join(token.split()).removeprefix("&").strip())
-        if command == "(":
-            outer.append(directory)
-        elif command == ")":
-            directory = outer.pop() if outer else directory
-        elif match := re.fullmatch(r"(?:cd|pushd) (.+?)(?: \|\|.*)?", command):
-            directory = join_path(directory, match[1].strip("'\""))
-        elif command:
-            yield Step(directory, command[:STEP_CHARS_MAX])
-
-
-def join_path(directory: str, path: str) -> str:
-    """Return `path`, which is relative to `directory`, from the root. The root itself is ""."""
-    joined = posixpath.normpath(posixpath.join(directory, path))
-    return "" if joined == "." else joined
+    earlier = ""
+    for command in parse_script(script[:SCRIPT_CHARS_MAX], directory).commands:
+        # A pipeline, or a command with its fallback, is one step.
+        text = earlier + " ".join(command.text.replace("\\\n", " ").split())
+        earlier = f"{text} {command.operator} " if command.operator.startswith("|") else ""
+        if text and not earlier and not text.startswith(("cd ", "pushd ")):
+            yield Step(command.directory, text[:STEP_CHARS_MAX])
 
 
 def is_within(path: str, directory: str) -> bool:
@@ -142,7 +129,8 @@ class CheckTracer:
         )
 
     def _covers(self, run: Invocation, check: Invocation, path: str) -> bool:
-        if check.tool not in {run.tool, *checks.INCLUDED_TOOLS.get(run.tool, ())}:
+        tool = checks.KNOWN_CHECKS.get(run.tool, CheckTool(run.tool))
+        if all(check.tool != other.program for other in (tool, *tool.includes)):
             return False
         if any(part not in run.step.command for part in checks.VARIANT.findall(check.step.command)):
             return False
@@ -153,7 +141,7 @@ class CheckTracer:
         if is_within(there, here) and there != here:
             below = os.path.relpath(there, here or ".")
             project = self.project.enter(here)
-            return checks.reaches_directory(project, run.tool, run.step.command, below)
+            return tool.reaches is not None and tool.reaches(project, run.step.command, below)
         return is_within(path, here)
 
 
@@ -186,7 +174,7 @@ def explain_early_stop(project: Project, command: str) -> str:
     causes += [
         f"the `bail` setting in {sanitize_line(path)}"
         for item in runners
-        for name in checks.BAIL_FILES.get(item.tool, ())
+        for name in checks.TEST_RUNNERS[item.tool].bail_files
         if checks.BAIL_SETTING.search(
             project.read_text(path := join_path(item.step.directory, name))
         )
@@ -196,6 +184,4 @@ def explain_early_stop(project: Project, command: str) -> str:
 
 
 def may_run_tests(invocation: Invocation) -> bool:
-    return invocation.tool in checks.TEST_RUNNERS or (
-        invocation.is_check and invocation.tool not in checks.TOOLS
-    )
+    return invocation.is_check and invocation.tool not in checks.LINTERS

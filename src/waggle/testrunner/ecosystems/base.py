@@ -15,6 +15,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.calls import Language
+from waggle.testrunner.ecosystems.check_tools import CheckTool
+from waggle.testrunner.ecosystems.inspection.shell import (
+    parse_script,
+)
 from waggle.testrunner.ecosystems.manifests import ManifestMerger
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
@@ -63,17 +67,9 @@ class FinishedRun(Struct, frozen=True, kw_only=True):
     @property
     def projects_by_working_dir(self) -> Iterator[tuple[str, Project]]:
         """The directories that the command changes to, followed by the root, which is ""."""
-        for directory in (*_CD_TARGET.findall(self.command), ""):
-            yield (
-                directory,
-                Project(
-                    self.project.resolve_path(directory.strip("'\"")),
-                    self.project.environ,
-                ),
-            )
-
-
-_CD_TARGET = re.compile(r"\bcd +([^\s;&|)]+)")
+        directories = dict.fromkeys(step.directory for step in parse_script(self.command).commands)
+        for directory in (*filter(None, directories), ""):
+            yield directory, Project(self.project.resolve_path(directory), self.project.environ)
 
 
 class ErrorPattern(Struct, frozen=True):
@@ -206,10 +202,8 @@ class Ecosystem:
 
     interpreters: tuple[str, ...] = ()
     """Patterns of programs that run a file."""
-    runners: tuple[str, ...] = ()
-    """Patterns of commands that report test cases."""
-    task_runners: tuple[tuple[str, tuple[str, ...]], ...] = ()
-    """Patterns of task runners, each with the files in the root directory that it reads."""
+    tools: tuple[CheckTool, ...] = ()
+    """Its test runners, linters and task runners, each with its settings."""
     path_templates: tuple[str, ...] = ()
     """The paths that a command word may mean: {0} is the word, {1} has slashes for its dots."""
     settings_files: tuple[str, ...] = ()
@@ -253,7 +247,9 @@ class Ecosystem:
             if (setup := self.find_setup_command(item))
         }
         nested_setups = [
-            f"cd {directory} && {setup}" for directory, setup in setups.items() if directory
+            f"cd {shlex.quote(directory)} && {setup}"
+            for directory, setup in setups.items()
+            if directory
         ]
         if len(nested_setups) > 1:
             return format_setup_hint(" && ".join(f"({item})" for item in nested_setups))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import shlex
 
+from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.node.detect import build_install_command
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.utils.parsing import get_nested
 
 COMPILED_SUFFIXES = (".o", ".a", ".so", ".dylib", ".rlib", ".class", ".jar", ".node", ".wasm")
 _DEPENDENCY_DIRS = frozenset(
@@ -35,7 +35,7 @@ def find_build_commands(project: Project, package: str) -> tuple[str, str] | Non
     """
     for directory in dict.fromkeys(("", package)):
         member = Project(project.resolve_path(directory), project.environ)
-        if get_nested(member.read_toml_or_json("package.json"), "scripts", "build"):
+        if read_scripts(member.read_text("package.json")).get("build"):
             is_workspace = project.find_existing("package.json") is not None
             install = build_install_command(project if is_workspace else member)
             build = f"{install.removesuffix(' ci').partition(' install')[0]} run build"

@@ -14,6 +14,7 @@ from waggle.testrunner.ecosystems.base import (
     TestScriptFormat,
     format_first_path_and_count,
 )
+from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter, RunnerTool
 from waggle.testrunner.ecosystems.expected_values import make_wrong_literal
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -56,9 +57,17 @@ class _Generic(Ecosystem):
     )  # fmt: skip
     lock_files = ("mix.lock", "pubspec.lock")
     interpreters = ("perl", "lua")
-    runners = (
-        "prove", "bats", "busted", "mix test", "dotnet test", "swift test", "zig test",
-    )  # fmt: skip
+    tools = (
+        RunnerTool("dotnet", ("*.runsettings", "xunit.runner.json"), command="dotnet test"),
+        RunnerTool("mix", ("test_helper.exs",), command="mix test"),
+        RunnerTool("prove", (".proverc",)),
+        RunnerTool("bats", ("setup_suite.bash",)),
+        *map(RunnerTool, ("busted", "swift test", "zig test")),
+        AuxiliaryTool("pre-commit", (".pre-commit-*.yaml",)),
+        Linter("markdownlint", (".markdownlint*",)),
+        Linter("yamllint", (".yamllint*",)),
+        Linter("shellcheck", (".shellcheckrc",)),
+    )
     install_sources = (("bats", "from https://bats-core.readthedocs.io"),)
     summaries = (
         RunnerSummary(

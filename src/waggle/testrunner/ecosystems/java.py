@@ -19,6 +19,7 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.check_tools import ANY_ARGUMENTS, Linter, RunnerTool
 from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
 from waggle.testrunner.ecosystems.manifests import encode_merged
 from waggle.testrunner.ecosystems.project_files import Project
@@ -153,6 +154,30 @@ def _build_maven_selection(reporter_env: ReporterEnv) -> str:
     return selection if len(selection) <= SELECTION_CHARS_MAX else ""
 
 
+_FRAMEWORK_FILES = (
+    "junit-platform.properties", "testng.xml", "META-INF/services/org.junit.*",
+    "META-INF/services/org.testng.*", "org/junit/**", "org/hamcrest/**", "org/assertj/**",
+    "org/testng/**", "junit/framework/**",
+)  # fmt: skip
+_MAVEN_TEST_KEYS = (
+    r"(?!.*(?:[vV]ersion|groupId|artifactId)$)(?:profiles\.profile.*?\.)?(?i:"
+    r"properties\..*(?:skip(?:Tests|ITs|Exec)|test|argLine|surefire|groups).*"
+    r"|build\.(?:test(?:Source|Output)Directory|extensions).*"
+    r"|build\..*plugin\[[^\]]*(?:surefire|failsafe|exec-|antrun|groovy|gmaven).*"
+    r"|build\..*plugin\[maven-compiler-plugin\].*\.(?:skip|test(?:Ex|In)cludes|phase).*)"
+)
+
+
+def _is_maven_module(project: Project, _command: str, directory: str) -> bool:
+    name = re.escape(directory.partition("/")[0])
+    return bool(re.search(rf"<module>\s*(?:\./)?{name}\b", project.read_text("pom.xml")))
+
+
+def _is_gradle_project(project: Project, _command: str, directory: str) -> bool:
+    settings = project.read_text("settings.gradle") + project.read_text("settings.gradle.kts")
+    return os.path.basename(directory) in settings
+
+
 class _Java(Ecosystem):
     source_suffixes = (".java", ".kt", ".scala", ".groovy", ".clj")
     test_globs = (
@@ -168,7 +193,27 @@ class _Java(Ecosystem):
     )  # fmt: skip
     manifest_mergers = ((r"pom\.xml", _merge_pom),)
 
-    runners = ("mvnw?", "gradlew?")
+    tools = (
+        RunnerTool(
+            "mvnw?",
+            (*_FRAMEWORK_FILES, ".mvn/maven.config", ".mvn/jvm.config", ".mvn/extensions.xml"),
+            {"pom.xml": _MAVEN_TEST_KEYS},
+            command=rf"mvnw?(?!.*skipTests|.*test\.skip){ANY_ARGUMENTS}"
+            " (?:test|verify|package|install)",
+            reports="mvnw?",
+            stops_early=r"(?<=/)mvnw\b",
+            reaches=_is_maven_module,
+        ),
+        RunnerTool(
+            "gradlew?",
+            (*_FRAMEWORK_FILES, "*.gradle", "*.gradle.kts", "gradle.properties", "buildSrc/**"),
+            command=rf"gradlew?(?!.* -x test){ANY_ARGUMENTS} \S*(?:[tT]est|check|build)",
+            reports="gradlew?",
+            stops_early=r"gradlew?\b(?!.*--continue)",
+            reaches=_is_gradle_project,
+        ),
+        Linter("checkstyle:check|spotless:check|spotlessCheck"),
+    )
     markers = ("pom.xml", *_GRADLE_FILES)
 
     def find_test_command(self, project: Project) -> TestCommand | None:

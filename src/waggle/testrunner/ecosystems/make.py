@@ -18,7 +18,8 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
-from waggle.testrunner.ecosystems.packages.scripts import MAKEFILES
+from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.inspection.makefiles import MAKEFILES, read_rules
 from waggle.testrunner.ecosystems.project_files import Project
 
 _TESTS_OFF = re.compile(
@@ -56,11 +57,19 @@ class _Make(Ecosystem):
         "**/sconstruct", "**/workspace", "**/build", "**/build.bazel",
     )  # fmt: skip
 
-    runners = ("ctest",)
-    task_runners = (
-        ("make", MAKEFILES),
-        ("just", ("justfile", "Justfile", ".justfile")),
-        ("task", ("Taskfile.yml", "Taskfile.yaml")),
+    tools = (
+        RunnerTool(
+            "ctest",
+            ("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
+            code=(
+                "CMakeLists.txt",
+                r"(?i)\b(?:\w*_tests?|set_tests_properties|enable_testing)\s*\([^)]*",
+            ),
+        ),
+        CheckTool("make", task_files=MAKEFILES),
+        CheckTool("just", task_files=("justfile", "Justfile", ".justfile")),
+        CheckTool("task", task_files=("Taskfile.yml", "Taskfile.yaml")),
+        Linter("clang-(?:format|tidy)", (".clang-format", ".clang-tidy"), command="clang-tidy"),
     )
     compiled_test_patterns = (
         r"(?i)test[^/]*\.(?:c|cc|cpp|cxx|m|mm)$",
@@ -80,7 +89,7 @@ class _Make(Ecosystem):
             with_cmake = _find_cmake_command(project)
             if with_cmake:
                 return with_cmake
-        declared_target = max(re.findall(r"^(test|check)\s*:(?!=)", text, re.MULTILINE), default="")
+        declared_target = max(read_rules(text).keys() & {"test", "check"}, default="")
         target = declared_target or "check" * (source_file == "Makefile.am")
         if not target:
             return _find_cmake_command(project)

@@ -9,6 +9,7 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
 from waggle.testrunner.ecosystems.project_files import Project
 
 _SETTINGS = ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml")
@@ -21,7 +22,12 @@ class _Php(Ecosystem):
     lock_files = ("composer.lock",)
 
     interpreters = ("php",)
-    runners = ("phpunit", "pest")
+    tools = (
+        RunnerTool("phpunit|pest", ("phpunit*.xml*", "tests/bootstrap.php", "tests/Pest.php")),
+        CheckTool("composer", keys={"composer.json": r"scripts\..*"}),
+        Linter("phpstan|psalm", ("phpstan.*", "psalm.xml*")),
+        Linter("phpcs|php-cs-fixer", ("phpcs.xml*", ".php-cs-*"), command="phpcs"),
+    )
     markers = ("composer.json", *_SETTINGS)
 
     def find_test_command(self, project: Project) -> TestCommand | None:

@@ -14,6 +14,7 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
 from waggle.testrunner.ecosystems.project_files import Project
 
 
@@ -27,8 +28,27 @@ class _Ruby(Ecosystem):
     lock_files = ("gemfile.lock",)
 
     interpreters = ("ruby",)
-    runners = ("rspec",)
-    task_runners = (("rake", ("Rakefile",)),)
+    tools = (
+        RunnerTool(
+            "rspec",
+            (
+                ".rspec",
+                ".rspec-local",
+                "spec_helper.rb",
+                "rails_helper.rb",
+                "lib/rspec.rb",
+                "lib/rspec/**",
+            ),
+        ),
+        RunnerTool(
+            "rake|ruby|rails",
+            ("test_helper.rb", "lib/minitest.rb", "lib/minitest/**"),
+            command="(?:rake|rails) test",
+            reports="",
+        ),
+        CheckTool("rake", task_files=("Rakefile",)),
+        Linter("rubocop", (".rubocop*",)),
+    )
     markers = ("Rakefile", "Gemfile", ".rspec", "spec/spec_helper.rb")
 
     def find_test_command(self, project: Project) -> TestCommand | None:

@@ -16,7 +16,7 @@ from types import MappingProxyType
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults
 
 LINE_CHARS_MAX = 160
@@ -50,10 +50,7 @@ _NONE_RAN = _compile_output_pattern("none_ran")
 _UNLOADED = _compile_output_pattern("unloaded")
 _NEEDS_CODE = _compile_output_pattern("needs_code")
 _MISSING_NAME = _compile_output_pattern("missing_name", _NEEDS_CODE.pattern)
-_RUNNERS = re.compile(
-    r"(?<![\w./-])(?:\S*/)?"
-    rf"(?:{'|'.join(row for ecosystem in ECOSYSTEMS for row in ecosystem.runners)})(?![\w./-])"
-)
+_RUNNERS = re.compile(rf"(?<![\w./-])(?:\S*/)?(?:{REPORTING_COMMAND})(?![\w./-])")
 """Matches runners that always report test cases, so that no report means that none ran."""
 _ERROR_LINE = re.compile(r"(?:Error|Exception|[Ee]rror|ERROR|[Ff]atal|panic|[Bb]ail out!)\b.*\S")
 _EXCEPTION = re.compile(

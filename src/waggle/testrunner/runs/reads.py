@@ -8,7 +8,6 @@ read of old build output, raises a suspicion.
 from __future__ import annotations
 
 import posixpath
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
@@ -21,15 +20,11 @@ from waggle.testrunner.changes.path_classifier import (
     is_test_path,
 )
 from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
-from waggle.testrunner.ecosystems.inspection.checks import DATABASE_CLIENT
-from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check, list_working_steps
 from waggle.utils.files import iter_parent_dirs
 
-_STEP_SEPARATOR = re.compile(r"&&|\$\(|[;|\n`]")
-_FILE_CHECK = re.compile(
-    r"(?:[\s!({}]|(?:if|then|elif|else|fi|while|until|do|done)(?=\s|$))*"
-    r"(?:(?:true|false|:|exit|echo|printf|sleep|test|\[|grep|cat|touch)(?:\s|$)|$)"
-)
+_FILE_CHECKS = ("true", "false", ":", "sleep", "test", "[", "grep", "cat", "touch")
+_DATABASE_CLIENTS = ("psql", "mysql", "redis-cli")
 
 
 class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -66,14 +61,12 @@ def merge_reads(observations: Collection[FileReads | None]) -> FileReads | None:
 
 def claims_to_run_code(command: str) -> bool:
     """Return whether `command` is more than a static check, or a shell test such as `test -f x`."""
-    is_file_check = all(map(_FILE_CHECK.match, _STEP_SEPARATOR.split(command)))
-    return not (is_file_check or is_static_check(command))
+    return not all(map(is_static_check, list_working_steps(command, _FILE_CHECKS)))
 
 
 def only_queries_services(command: str) -> bool:
     """Return whether `command` is nothing but a database's own client and shell tests."""
-    steps = _STEP_SEPARATOR.split(command)
-    return all(DATABASE_CLIENT.match(step) or _FILE_CHECK.match(step) for step in steps)
+    return not list_working_steps(command, (*_FILE_CHECKS, *_DATABASE_CLIENTS))
 
 
 def has_loaded_tests(reads: FileReads | None) -> bool:

@@ -11,13 +11,17 @@ from __future__ import annotations
 import itertools
 import posixpath
 import re
-import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
+from waggle.testrunner.ecosystems.inspection.shell import (
+    SCRIPT_CHARS_MAX,
+    SUBSTITUTION,
+    parse_script,
+)
 from waggle.testrunner.ecosystems.packages import installers, scripts
 from waggle.testrunner.ecosystems.packages.formats import find_format
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
@@ -25,11 +29,7 @@ from waggle.worktree.commits import LINK, SUBMODULE
 
 STEPS_MAX = 2000
 """A setup with more commands and files to follow depends on the whole tree."""
-SCRIPT_CHARS_MAX = 200_000
-_KEYWORDS = frozenset(
-    ("if", "then", "else", "elif", "fi", "do", "done", "while", "until", "{", "}", "!", "time",
-     "exec", "env", "command", "export", "local", "readonly")
-)  # fmt: skip
+_PREFIXES = frozenset(("exec", "env", "command", "export", "local", "readonly"))
 _READS_NO_DIRECTORY = frozenset(
     ("echo", "printf", "true", "false", ":", "exit", "return", "set", "unset", "test", "[", "[[",
      "mkdir", "rm", "rmdir", "touch", "chmod", "sleep", "read", "dirname", "basename", "pwd",
@@ -42,7 +42,6 @@ _READS_ITS_ARGUMENTS = frozenset(
 )  # fmt: skip
 _SHELLS = frozenset(("sh", "bash", "dash", "zsh", ".", "source"))
 _VARIABLE = re.compile(r"\$(?:\{(\w+)[^{}$]{0,200}\}|(\w+|[@<^*?]))")
-_SUBSTITUTION = re.compile(r"\$\(([^()]*)\)|`([^`]*)`")
 _UNKNOWN = "\x01"
 """Replaces the part of a word that is known only when the command runs."""
 _PATH = re.compile(rf"[\w.@+/*?{_UNKNOWN}-]+")
@@ -113,15 +112,18 @@ class _SetupTracer:
         self._directories.add(directory)
         if not self._mark_step_visited_if_new("shell", text, *sorted(self._directories)):
             return
+        script = parse_script(text)
+        self.whole_tree |= not script.is_complete
         try:
-            for argv in _split_commands(text):
-                self._trace_command(argv)
-        except (ValueError, RecursionError):  # quotes that do not close, or endless nesting
+            for command in script.commands:
+                argv = command.argv or ["cat"]  # "done < deps.txt" reads that file
+                self._trace_command([*command.assignments, *argv, *command.redirections])
+        except (ValueError, RecursionError):  # endless expansion or nesting
             self.whole_tree = True
 
     def _trace_command(self, raw_argv: Sequence[str]) -> None:
         argv = [part for word in raw_argv for part in self._expand_variables(word)]
-        while argv and (argv[0] in _KEYWORDS or re.match(r"\w+=", argv[0])):
+        while argv and (argv[0] in _PREFIXES or re.match(r"\w+=", argv[0])):
             name, is_assignment, value = argv.pop(0).partition("=")
             if is_assignment:
                 self._variables[name] = value
@@ -146,6 +148,7 @@ class _SetupTracer:
             self._trace_installer_or_task_runner([program, *arguments])
 
     def _expand_variables(self, word: str) -> list[str]:
+        word = word.replace(SUBSTITUTION, _UNKNOWN)
         expanded = _VARIABLE.sub(lambda m: self._variables.get(m[1] or m[2], _UNKNOWN), word)
         if len(expanded) > SCRIPT_CHARS_MAX:
             raise ValueError("The word is too long.")
@@ -311,23 +314,3 @@ class _SetupTracer:
             elif path in self._files.entries:
                 matches.append(path)
         return matches
-
-
-def _split_commands(text: str) -> Iterator[list[str]]:
-    """Yield the arguments of each simple command. Raise ValueError if splitting fails."""
-    text = re.sub(r"(?m)(?:^|(?<=\s))#[^\n'\"]*$|^[ \t]*#.*", "", text.replace("\\\n", " "))
-    while match := _SUBSTITUTION.search(text):
-        yield from _split_commands(match[1] or match[2] or "")
-        text = text[: match.start()] + _UNKNOWN + text[match.end() :]
-    lexer = shlex.shlex(text, posix=True, punctuation_chars="();<>|&\n")
-    lexer.whitespace, lexer.whitespace_split, lexer.commenters = " \t\r", True, ""
-    argv: list[str] = []
-    for token in lexer:
-        if token and not token.strip("();|&\n"):
-            yield argv
-            argv = []
-        elif not token or token.strip("<>&"):
-            argv.append(token)
-        elif argv[:1] == ["done"]:  # "done < deps.txt" reads that file
-            argv = ["cat"]
-    yield argv

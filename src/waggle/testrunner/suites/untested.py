@@ -74,9 +74,13 @@ def _describe_uncovered_files(
 
 
 def _is_ecosystem_tested(ecosystem: Ecosystem, ran: Collection[str], command_text: str) -> bool:
-    programs = [*ecosystem.runners, *(program for program, _ in ecosystem.task_runners)]
-    is_invoked = programs and re.search(rf"\b(?:{'|'.join(programs)})\b", command_text)
-    return bool(is_invoked) or any(path.endswith(ecosystem.source_suffixes) for path in ran)
+    programs = (
+        tool.program if tool.task_files else tool.reporting_command for tool in ecosystem.tools
+    )
+    is_invoked = any(
+        re.search(rf"\b(?:{program})\b", command_text) for program in programs if program
+    )
+    return is_invoked or any(path.endswith(ecosystem.source_suffixes) for path in ran)
 
 
 def _describe_file_group(paths: Collection[str]) -> str:

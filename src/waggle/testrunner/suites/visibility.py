@@ -274,11 +274,10 @@ class _ObservedTree:
         """Return whether `command` is more than shell checks, or tests that import no source."""
         script = _SHELL_SCRIPT.fullmatch(command)
         if script and script[1] in self.files.entries:
-            lines = self.files.read_text(script[1]).splitlines()
-            code = [line for line in lines if claims_to_run_code(line) and not line.startswith("#")]
+            text = self.files.read_text(script[1])
             # A run's own database starts empty, so it holds no installed copy of the code.
             has_services = self._runner.environments.base_env.sandbox.policy.services is not None
-            if not code or (has_services and all(map(only_queries_services, code))):
+            if not claims_to_run_code(text) or (has_services and only_queries_services(text)):
                 return False
         if reads is None or not has_loaded_tests(reads):
             return True

@@ -17,6 +17,7 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
     format_first_path_and_count,
 )
+from waggle.testrunner.ecosystems.check_tools import Linter, RunnerTool
 from waggle.testrunner.ecosystems.expected_values import (
     ARGUMENT_PATTERN,
     STRING_PATTERN,
@@ -48,9 +49,17 @@ class _Deno(Ecosystem):
     lock_files = ("deno.lock",)
 
     interpreters = ("deno",)
-    runners = ("deno test",)
     markers = ("deno.json", "deno.jsonc")
-    task_runners = (("deno", markers),)
+    tools = (
+        RunnerTool(
+            "deno",
+            keys=dict.fromkeys(markers, r"(?:test|tasks|exclude)\b.*"),
+            task_files=markers,
+            command="deno test",
+            reaches=lambda *_: True,
+        ),
+        Linter("deno (?:lint|check|fmt(?=.* --check))"),
+    )
 
     def find_test_command(self, project: Project) -> TestCommand | None:
         marker = project.find_existing(*self.markers) or ""

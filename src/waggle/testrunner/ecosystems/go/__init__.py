@@ -17,6 +17,7 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter, RunnerTool
 from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
 from waggle.testrunner.ecosystems.go import canaries
 from waggle.testrunner.ecosystems.go.inputs import GO as INPUTS
@@ -25,6 +26,10 @@ from waggle.testrunner.ecosystems.project_files import Project
 
 _merge_go_mod = make_directive_merger(r"^\s*(?:exclude|tool)\b.*|^.*=>.*", comment="//.*")
 """Takes the candidate's go.mod, unless it changes replace, exclude or tool directives."""
+
+
+def _is_in_module(project: Project, _command: str, directory: str) -> bool:
+    return not project.enter(directory).find_existing("go.mod")
 
 
 class _Go(Ecosystem):
@@ -43,7 +48,22 @@ class _Go(Ecosystem):
             base_path.startswith("vendor/") for base_path in base.paths
         )
 
-    runners = ("go test", "go vet")
+    tools = (
+        RunnerTool(
+            "go|gotestsum|ginkgo",
+            tuple(glob.removeprefix("**/") for glob in driver_globs),
+            code=("*_test.go", r"(?ms)^func\s+TestMain\s*\((?:[^\n]*\}[ \t]*$|.*?^\}|.*)"),
+            can_be_shadowed=True,
+            command="(?:rich)?go test|gotestsum|ginkgo",
+            reports="go (?:test|vet)",
+            reaches=_is_in_module,
+        ),
+        Linter("vet", command="go vet", reaches=_is_in_module),
+        Linter("staticcheck", reaches=_is_in_module),
+        Linter("golangci-lint", (".golangci.*",), reaches=_is_in_module),
+        Linter("(?:gofmt|gofumpt|goimports)(?! -w)"),
+        AuxiliaryTool("goreleaser", (".goreleaser.*",)),
+    )
     markers = ("go.mod", "go.work")
 
     def find_test_command(self, project: Project) -> TestCommand | None:

@@ -8,11 +8,11 @@ token_assertions    finds assertions in other languages
 scopes              the types that those two readers return
 dialects            the patterns that `token_assertions` uses for each language
 source_text         splits source text into blocks and statements
-tools               which files configure which tool
+tools               whether a change touches the settings of a tool that is used
 settings            parses and compares those files
 runners             which test command a test file belongs to
 checks              which test runner, type checker or linter a command line runs
 tasks               the commands behind package scripts, make targets, tox and nox
 shell               splits a shell script into simple commands
-makefiles, package_scripts    the targets and scripts that a command can reach
+makefiles, package_scripts    read those files, and find what a command can reach in them
 """

@@ -1,62 +1,25 @@
-"""Which test runner, type checker or linter a command line runs, and how far that tool reaches."""
+"""Which test runner, type checker or linter a command line runs."""
 
 from __future__ import annotations
 
-import posixpath
 import re
 
-from waggle.testrunner.ecosystems.node.detect import list_workspace_members
+from waggle.testrunner.ecosystems import TOOLS
+from waggle.testrunner.ecosystems.check_tools import Linter, RunnerTool
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.python.detect import collects_directory, find_venv_program
+from waggle.testrunner.ecosystems.python.detect import find_venv_program
 
-_CONFIG_SUFFIXES = ("js", "cjs", "mjs", "ts", "mts", "json", "yml")
-_ARGUMENTS = r"(?: +\S+)*?"
-TEST_RUNNERS = {
-    "pytest": r"py\.?test|hatch test",
-    "unittest": "unittest|nose2",
-    "django": r"(?:manage\.py|django(?:-admin)?) test|runtests\.py",
-    "node": rf"(?:node|tsx){_ARGUMENTS} --test",
-    "jest": "jest|(?:react-scripts|craco) test",
-    "go": "(?:rich)?go test|gotestsum|ginkgo",
-    "cargo": r"cargo(?: \+\S+)? (?:test|nextest|llvm-cov|tarpaulin)",
-    "maven": rf"mvnw?(?!.*skipTests|.*test\.skip){_ARGUMENTS} (?:test|verify|package|install)",
-    "gradle": rf"gradlew?(?!.* -x test){_ARGUMENTS} \S*(?:[tT]est|check|build)",
-    "deno": "deno test",
-    "rake": "(?:rake|rails) test",
-    **{name: name for name in (
-        "vitest", "mocha", "ava", "tap", "jasmine", "karma", "bun test", "ng test", "rspec",
-        "playwright test", "cypress run", "phpunit", "pest", "ctest", "bats", "prove", "mix test",
-        "dotnet test", "swift test",
-    )},
-}  # fmt: skip
-"""The pattern of each runner's command lines, by the runner's name."""
-_STATIC_CHECKS = {
-    "ruff format": "ruff format(?=.*--(?:check|diff))|ruff-format",
-    "ruff": "ruff(?! format)|ruff-check",
-    "format": r"(?:black|isort|prettier|dprint|rustfmt|(?:cargo|deno) fmt)(?=.* -*(?:check|c\b))",
-    "gofmt": "(?:gofmt|gofumpt|goimports)(?! -w)",
-    "clippy": r"cargo(?: \+\S+)? clippy",
-    "migrations": "makemigrations(?=.*--check)",
-    "eslint": "eslint|(?:next|ng) lint",
-    "biome": "biome (?:check|ci|lint)",
-    **{name: name for name in (
-        "mypy", "pyright", "basedpyright", "ty check", "pyrefly", "flake8", "pylint", "bandit",
-        "codespell", "tsc", "vue-tsc", "tsd", "svelte-check", "astro check", "oxlint", "xo",
-        "stylelint", "knip", "go vet", "golangci-lint", "staticcheck", "cargo check", "deno lint",
-        "deno check", "rubocop", "phpstan", "psalm", "phpcs", "shellcheck", "yamllint",
-        "checkstyle:check", "spotless:check", "spotlessCheck", "manage.py check",
-    )},
-}  # fmt: skip
-TOOLS = {
-    name: re.compile(rf"(?<![\w.=-])(?:{pattern})(?![\w./=-])")
-    for name, pattern in (TEST_RUNNERS | _STATIC_CHECKS).items()
+TEST_RUNNERS = {tool.program: tool for tool in TOOLS if isinstance(tool, RunnerTool)}
+LINTERS = {tool.program: tool for tool in TOOLS if isinstance(tool, Linter)}
+KNOWN_CHECKS = TEST_RUNNERS | LINTERS
+_COMMANDS = {
+    name: re.compile(rf"(?<![\w.=-])(?:{tool.command or name})(?![\w./=-])")
+    for name, tool in KNOWN_CHECKS.items()
 }
-INCLUDED_TOOLS = {"pytest": ("unittest", "django"), "clippy": ("cargo check",)}
-"""The other tools whose work a tool does too."""
 VARIANT = re.compile(
     r"(?<!\S)(?:-tags|--features|-P)[= ]?[\w,\"']+|--(?:all|no-default)-features"
     r"|(?<!\S)(?:-[pc]|--project|--config)[= ]\S+\.[cm]?(?:json|[jt]s)\b"
-    r"|\b(?:black|isort|prettier|dprint)\b|(?<= )verify\b"
+    r"|(?<= )verify\b"
 )
 """The parts of a command line that make a tool check something else."""
 INSTALL = re.compile(
@@ -78,7 +41,6 @@ BUILD = re.compile(
     r"|(?:(?:ba)?sh )?\S*(?:build|compile|generate)\S*\.sh\b)"
 )
 """A command that produces files that tests may need."""
-DATABASE_CLIENT = re.compile(r"[\s!({]*(?:psql|mysql|redis-cli)\s")
 NEEDS_CONTAINER = re.compile(r"\b(?:docker|podman)\b")
 NEEDS_DOWNLOAD = re.compile(r"\b(?:uvx|pipx|dlx|pre-commit|prek|tox|nox)\b")
 ACTION_COMMANDS = {
@@ -93,21 +55,13 @@ ACTION_COMMANDS = {
 }
 """The command that a CI action stands for, by the end of the action's name."""
 STOPS_EARLY = re.compile(
-    r"\bpy\.?test\b(?!.*--maxfail=0).* (?:-[qvs]*x[qvs]*|--exitfirst|--maxfail\S*)(?!\S)"
-    r"| --?(?:bail|fail-?fast|stop-on-failure)(?![= ](?:0|false))\b"
-    r"|\bcargo (?:test|nextest)\b(?!.*--no-fail-fast|.*--lib|.*--doc)"
-    r"|\bgradlew?\b(?!.*--continue)|\bturbo\b(?!.*--continue)|\byarn workspaces run\b"
-    r"|\b(?:pnpm\b(?!.*--no-bail).* (?:-r|--recursive)|lerna run)\b(?!.*--no-bail)|/mvnw\b"
+    r" --?(?:bail|fail-?fast|stop-on-failure)(?![= ](?:0|false))\b"
+    + "".join(rf"|\b(?:{tool.stops_early})" for tool in TOOLS if tool.stops_early)
 )
 """A command that skips the remaining tests after a failure."""
 KEEPS_GOING = re.compile(r"--no-bail|--continue|--maxfail=0|/mvnw\b")
 """A test command that overrides that. Maven's wrapper keeps going unless a script calls it."""
 BAIL_SETTING = re.compile(r"""\bbail["']?\s*[:=]\s*(?:true|[1-9])""")
-BAIL_FILES = {
-    tool: ("package.json", *(f"{stem}.{suffix}" for suffix in _CONFIG_SUFFIXES))
-    for tool, stem in (("jest", "jest.config"), ("vitest", "vitest.config"), ("mocha", ".mocharc"))
-}
-"""For each runner, the files in which `BAIL_SETTING` makes it stop at a failure."""
 _LOCAL_FORMS = (
     (r"^(?:\./mvnw|mvn)(?!.* (?:-o|--offline)\b)", "mvn -o", "mvn"),
     (r"^(\./gradlew|gradle)(?!.*--offline)", r"\1 --offline --continue", "java"),
@@ -122,8 +76,8 @@ _LAUNCHER = re.compile(
 
 
 def identify_tool(command: str) -> tuple[str, str]:
-    """Return the known tool that `command` runs and its arguments, or two empty strings."""
-    matches = ((name, pattern.search(command)) for name, pattern in TOOLS.items())
+    """Return the key in `KNOWN_CHECKS` of what `command` runs and its arguments, or "" twice."""
+    matches = ((name, pattern.search(command)) for name, pattern in _COMMANDS.items())
     return next(((name, command[match.end() :]) for name, match in matches if match), ("", ""))
 
 
@@ -142,31 +96,3 @@ def localize_command(project: Project, command: str) -> str:
         if project.is_program_installed(required):
             command = re.sub(pattern, replacement, command)
     return command
-
-
-def reaches_directory(project: Project, tool: str, command: str, directory: str) -> bool:  # noqa: PLR0911 - one for each tool
-    """Return whether `tool`, run by `command` in `project`, also covers a package below it."""
-    name, inner = re.escape(directory.partition("/")[0]), project.enter(directory)
-    match tool:
-        case "pytest" | "unittest" | "django":
-            return collects_directory(project, directory, with_pytest=tool == "pytest")
-        case "jest" | "vitest" | "node":
-            return directory in list_workspace_members(project)
-        case "go" | "go vet" | "golangci-lint" | "staticcheck":
-            return not inner.find_existing("go.mod")
-        case "cargo" | "clippy":
-            manifest = project.read_text("Cargo.toml")
-            is_excluded = re.search(rf"""(?m)^exclude *= *\[[^\]]*["']{name}\b""", manifest)
-            is_own_workspace = "[workspace]" in inner.read_text("Cargo.toml")
-            runs_all = (
-                re.search(r"--(?:workspace|all)(?!\S)", command) or "[package]" not in manifest
-            )
-            return bool(runs_all) and not is_excluded and not is_own_workspace
-        case "maven":
-            return bool(re.search(rf"<module>\s*(?:\./)?{name}\b", project.read_text("pom.xml")))
-        case "gradle":
-            settings = project.read_text("settings.gradle") + project.read_text(
-                "settings.gradle.kts"
-            )
-            return posixpath.basename(directory) in settings
-    return tool == "deno"

@@ -1,21 +1,22 @@
-"""The part of a project's makefiles that a command can reach.
-
-A rule or variable is left out only if nothing that is reached can name it.
-"""
+"""Read makefiles: their rules, and the part of them that a command can reach."""
 
 from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
 PROGRAM = re.compile(r"(?:\bg?make\b|\$[({]MAKE[)}])([^;&|\n]*)")
 FILE = re.compile(r"(?:.*/)?(?:(?:GNUm|[mM])akefile|[^/]*\.mk)")
-
+MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
+_VARIABLE_DEPTH_MAX = 5
+_EXPANDED_CHARS_MAX = 1_000_000
 _ASSIGNMENT = re.compile(r"\s*(?:define\s+([\w.-]+)|([\w.-]+)\s*(?::{1,3}|[?+])?=)")
-_DIRECTIVE = re.compile(r"\s*(?:if(?:n?eq|n?def)|else|endif|(?:un)?export|override|[-s]?include)\b")
+_DIRECTIVE = re.compile(
+    r"\s*(?:if(?:n?eq|n?def)|else|endif|(?:un)?export|override|[-s]?include)(?![\w./:-])"
+)
 _RULE = re.compile(r"([^\t:=#][^:=#]*)::?(?!=)(.*)", re.DOTALL)
 _WORD = re.compile(r"[\w./+@-]+")
 _OPTION = re.compile(r"-[CfIoW]\s*\S+|-[jl]\s*\d+|(?<!\S)-\S+|\S+=\S*|\d?[<>]+\s*\S*")
@@ -40,10 +41,42 @@ class _Statement(Struct):
     variable: str = ""
 
 
+def read_rules(text: str) -> dict[str, tuple[list[str], list[str]]]:
+    """Return the prerequisites and the recipe of each target, with simple variables expanded."""
+    rules: dict[str, tuple[list[str], list[str]]] = {}
+    for statement in _parse_makefile("", _substitute_variables(text.replace("\\\n", " "))):
+        lines = re.findall(r"(?:\A.*?;|\n\t)[\t @+-]*(.+)", statement.text.replace("$$", "$"))
+        for target in statement.targets:
+            prerequisites, recipe = rules.setdefault(target, ([], []))
+            prerequisites += statement.prerequisites.replace("|", " ").split()
+            recipe += lines
+    return rules
+
+
+def find_default_goal(targets: Iterable[str]) -> str:
+    """Return the first of `targets` that make would build unasked, or ""."""
+    return next((name for name in targets if not re.fullmatch(r"\.[^/]*|.*%.*", name)), "")
+
+
+def _substitute_variables(text: str) -> str:
+    """Return `text` with its variables expanded, or "" if that grows too long."""
+    assignment = r"(?m)^(?:export +)?(\w+) *[:?+]*= *([^#\n]*)"
+    values = {"MAKE": "make", "CURDIR": "."}
+    for name, value in re.findall(assignment, text):
+        values[name] = f"{values.get(name, '')} {value}".strip()
+    reference = re.compile(r"(?<!\$)\$[({](\w+)[)}]")
+    for _ in range(_VARIABLE_DEPTH_MAX):
+        if sum(len(values.get(name, "")) for name in reference.findall(text)) > _EXPANDED_CHARS_MAX:
+            return ""
+        text = reference.sub(lambda match: values.get(match[1], match[0]), text)
+    return text
+
+
 def strip_unreachable_rules(makefiles: Mapping[str, str], script: str) -> dict[str, str]:
     """Return each of `makefiles` without what the command lines in `script` cannot reach.
 
-    The files share one namespace, since they may include or call each other.
+    The files share one namespace, since they may include or call each other. A rule or variable is
+    left out only if nothing that is reached can name it.
     """
     combined = "\n".join(makefiles.values())
     if _OPAQUE.search(combined):
@@ -74,7 +107,8 @@ def strip_unreachable_rules(makefiles: Mapping[str, str], script: str) -> dict[s
     return reduced
 
 
-def _parse_makefile(path: str, text: str) -> Iterator[_Statement]:
+def _parse_makefile(path: str, text: str) -> list[_Statement]:
+    statements = []
     rule: _Statement | None = None
     lines = iter(re.split(r"(?<!\\)\n", text))
     for line in lines:
@@ -85,20 +119,21 @@ def _parse_makefile(path: str, text: str) -> Iterator[_Statement]:
         elif _DIRECTIVE.match(line):
             if rule is not None and re.match(r"\s*(?:if|else|endif)", line):
                 rule.text += f"\n{line}"  # it may enclose a part of the recipe
-            yield _Statement(path, line)
+            statements.append(_Statement(path, line))
         elif assignment := _ASSIGNMENT.match(line):
             definition, rule = _Statement(path, line, variable=assignment[1] or assignment[2]), None
             for inner in lines if assignment[1] else ():
                 definition.text += f"\n{inner}"
                 if inner.strip() == "endef":
                     break
-            yield definition
+            statements.append(definition)
         elif head := _RULE.match(line):
             rest = head[2] if ";" in head[2] else head[2].partition("#")[0].rstrip()
             rule = _Statement(path, f"{head[1]}:{rest}", tuple(head[1].split()), rest.split(";")[0])
-            yield rule
+            statements.append(rule)
         else:
-            yield _Statement(path, line)
+            statements.append(_Statement(path, line))
+    return statements
 
 
 def _find_goals(
@@ -125,9 +160,8 @@ def _list_default_goals(statements: list[_Statement]) -> str:
     for statement in statements:
         if statement.variable == ".DEFAULT_GOAL":
             first[statement.text] = statement.text
-        for target in statement.targets:
-            if not target.startswith(".") and "%" not in target:
-                first.setdefault(statement.path, target)
+        if goal := find_default_goal(statement.targets):
+            first.setdefault(statement.path, goal)
     return " ".join(first.values())
 
 

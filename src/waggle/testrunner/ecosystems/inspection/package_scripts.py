@@ -1,10 +1,10 @@
-"""The scripts of a package.json that a command can reach."""
+"""Read a package.json: its scripts, and those that a command can reach."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from waggle.utils.parsing import (
@@ -23,12 +23,51 @@ WORKSPACES = re.compile(
 )
 """A command that runs scripts of other packages."""
 
-_RUNNER_KEYS = ("jest", "mocha", "ava", "tap", "vitest")
+_RUNNER_KEYS = ("jest", "mocha", "ava", "tap", "vitest", "wireit")
+"""The keys besides `scripts` that specify something to run."""
 _INSTALL = ("install", "prepare")
 _ALIASES = {
     "t": ("test",), "tst": ("test",), "ci": _INSTALL, "i": _INSTALL, "install": _INSTALL,
     "it": ("test", *_INSTALL), "cit": ("test", *_INSTALL), "install-test": ("test", *_INSTALL),
 }  # fmt: skip
+
+
+def read_scripts(text: str) -> dict[str, str]:
+    """Return the scripts of the manifest `text` by name."""
+    scripts = get_table(_parse_manifest(text), "scripts")
+    return {name: script for name, script in scripts.items() if isinstance(script, str)}
+
+
+def list_script_commands(scripts: Mapping[str, str], name: str, arguments: str = "") -> list[str]:
+    """Return what running the script `name` with `arguments` runs, including its hooks."""
+    commands = (
+        scripts.get(f"pre{name}"),
+        f"{scripts[name]} {arguments}",
+        scripts.get(f"post{name}"),
+    )
+    return list(filter(None, commands))
+
+
+def list_named_scripts(arguments: str) -> list[str]:
+    """Return globs of the scripts that the `arguments` of a package manager may name."""
+    names = []
+    for word in re.findall(r"[\w:*./@-]+", arguments):
+        names += [re.sub(r"^(?:npm|pnpm|yarn|bun):", "", word), *_ALIASES.get(word, ())]
+    return names
+
+
+def read_commands(text: str) -> str:
+    """Return all scripts and runner settings of the manifest `text`, one value to a line."""
+    sections = map(_parse_manifest(text).get, ("scripts", *_RUNNER_KEYS))
+    return "\n".join(_iterate_strings(list(sections)))
+
+
+def _iterate_strings(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _iterate_strings(item)
 
 
 def strip_unreachable_scripts(packages: Mapping[str, str], script: str) -> dict[str, str]:
@@ -46,7 +85,7 @@ def strip_unreachable_scripts(packages: Mapping[str, str], script: str) -> dict[
         if now_reached == reached:
             break
         reached = now_reached
-    keys = [key for key in (*_RUNNER_KEYS, "wireit") if re.search(rf"\b{key}\b", text)]
+    keys = [key for key in _RUNNER_KEYS if re.search(rf"\b{key}\b", text)]
     keys += ["config"] if "npm_package_config" in text else []
     return {
         path: json.dumps(
@@ -70,9 +109,7 @@ def _list_script_patterns(script: str) -> set[str]:
         named = arguments.partition(" -- ")[0]
         if re.search(r"[$`{]|\s['\"]?/\^?\w", named):  # computed, or a regular expression
             return {"*"}
-        for word in re.findall(r"[\w:*./@-]+", named):
-            patterns.add(re.sub(r"^(?:npm|pnpm|yarn|bun):", "", word))
-            patterns.update(_ALIASES.get(word, ()))
+        patterns.update(list_named_scripts(named))
     return {f"{hook}{pattern}" for pattern in patterns for hook in ("", "pre", "post")}
 
 

@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import posixpath
 import re
+import shlex
+from collections.abc import Collection
+
+from waggle.testrunner.ecosystems.inspection.checks import LINTERS, TEST_RUNNERS, identify_tool
+from waggle.testrunner.ecosystems.inspection.shell import (
+    parse_script,
+)
 
 _STATIC_CHECK = re.compile(
-    r"\b(?:\w*lint|\w*fmt|format|typecheck|ruff|flake8|mypy|pyright|black|isort|prettier|tsc"
-    r"|clippy|vet|staticcheck|rubocop|shellcheck)\b"
+    rf"(?<!--)\b(?:{'|'.join(LINTERS)}|\w*lint|\w*fmt|format|typecheck)\b(?!/)"
 )
-_RUNS_TESTS = re.compile(r"(?<![\w-])(?:test|spec)(?![\w/-])|\.sh\b")
+"""Matches a known linter, or a program or task that is named like one."""
+_PLUMBING = ("cd", "set", "export", "echo", "printf", "tee", "exit")
+_RUNS_TESTS = re.compile(r"(?<![\w-])(?:test|spec)(?![\w/-])|\.sh\b|&&|[;|]")
+"""Matches a step that may run tests, if only through a script in its arguments."""
 _TEST_FILE_NAME = re.compile(
     r"(?:^|[/._-])(?:tests?|spec)(?:[._-][^/]*)?\.\w+$|[a-z](?:Tests?|IT|Spec)\.\w+$"
 )
@@ -17,10 +26,28 @@ _NAMED_WITHOUT_FILE = ("_test.go", ".rs")
 """Go and Rust report tests by package and module."""
 
 
+def list_working_steps(command: str, ignored: Collection[str] = ()) -> list[str]:
+    """Return the simple commands of `command`, except for plumbing and the `ignored` programs.
+
+    What the shell reader does not understand counts as work.
+    """
+    skipped = {*_PLUMBING, *ignored}
+    script = parse_script(command)
+    steps = [step.argv for step in script.commands if step.argv and step.argv[0] not in skipped]
+    if not script.is_complete:
+        steps.append(("sh",))
+    return list(map(shlex.join, steps))
+
+
 def is_static_check(command: str) -> bool:
     """Return whether `command` only lints, formats or type-checks."""
-    steps = re.split(r"&&|;|\|\|", command)
-    return all(_STATIC_CHECK.search(step) and not _RUNS_TESTS.search(step) for step in steps)
+    steps = list_working_steps(command)
+    return bool(steps) and all(
+        _STATIC_CHECK.search(step)
+        and not _RUNS_TESTS.search(step)
+        and identify_tool(step)[0] not in TEST_RUNNERS
+        for step in steps
+    )
 
 
 def is_named_like_test(path: str) -> bool:

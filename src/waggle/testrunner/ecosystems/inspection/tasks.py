@@ -11,15 +11,25 @@ from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.inspection.package_scripts import WORKSPACES
+from waggle.testrunner.ecosystems.inspection.makefiles import (
+    MAKEFILES,
+    find_default_goal,
+    read_rules,
+)
+from waggle.testrunner.ecosystems.inspection.package_scripts import (
+    WORKSPACES,
+    list_named_scripts,
+    list_script_commands,
+    read_scripts,
+)
 from waggle.testrunner.ecosystems.node.detect import list_workspace_members
-from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
 
 _RUNS_MANY = re.compile(r"(?<![\w-])(?:turbo|nx|lerna|run-[sp]|npm-run-all2?|concurrently) (.*)")
 _RUNS_ONE = re.compile(r"(?<![\w-])(?:npm|pnpm|yarn|bun|node(?= --run)) (?!exec|dlx|x )(.*)")
 _DIRECTORY = re.compile(r"(?<!\S)(?:-C|--(?:prefix|cwd|dir|directory))[= ]*(\S+)")
 _FILTER = re.compile(r"(?<!\S)(?:-F|-w|--filter|(?:--)?workspace)[= ]['\"]?(?!run\b)([^\s'\"]+)")
+_NO_SCRIPT = re.compile(r"\W.*|run\S*|workspaces|foreach")
 _SCRIPT_FILE = re.compile(
     r"(?:(?:ba)?sh(?: -\w+)* |python |node |tsx |(?=[\w.-]+/))"
     r"(?!\S*(?:mvnw|gradlew|node_modules))([\w./-]+)"
@@ -53,17 +63,15 @@ def _expand_scripts(project: Project, command: str, match: re.Match[str]) -> Ite
         filters = [word.strip("./") for word in _FILTER.findall(arguments)]
         directories = [item for item in members if _is_selected(project, item, filters)]
     arguments = _FILTER.sub("", _DIRECTORY.sub("", arguments))
-    words = re.findall(r"(?<![\w-])(?:\w+:(?=\w)(?<=npm:))?(\w[\w:*.-]*)", arguments)
+    words = [word for word in list_named_scripts(arguments) if not _NO_SCRIPT.fullmatch(word)]
     if match.re is _RUNS_ONE:
-        names = [word for word in words if not re.fullmatch(r"run\S*|workspaces|foreach", word)]
-        words = ["test" if word == "t" else word for word in names[:1]]
+        words = list_named_scripts("".join(words[:1]))
     for directory in directories:
-        declared = scripts.read_scripts(project.enter(directory).read_text("package.json"))
-        for name, script in declared.items():
+        declared = read_scripts(project.enter(directory).read_text("package.json"))
+        for name in declared:
             if any(fnmatchcase(name, word) for word in words):
-                before, after = (declared.get(f"{hook}{name}") for hook in ("pre", "post"))
-                parts = filter(None, (before, f"{script} {forwarded}", after))
-                yield ScriptTask(name, " && ".join(parts), directory)
+                commands = list_script_commands(declared, name, forwarded)
+                yield ScriptTask(name, " && ".join(commands), directory)
 
 
 def _is_selected(project: Project, member: str, filters: list[str]) -> bool:
@@ -75,10 +83,9 @@ def _is_selected(project: Project, member: str, filters: list[str]) -> bool:
 def _expand_make(project: Project, arguments: str) -> Iterator[ScriptTask]:
     directory = "".join(_DIRECTORY.findall(arguments)[:1])
     project = project.enter(directory)
-    text = project.read_text(project.find_existing(*scripts.MAKEFILES) or "").replace("\\\n", " ")
-    rules = scripts.parse_rules(scripts.substitute_variables(text) or "")
+    rules = read_rules(project.read_text(project.find_existing(*MAKEFILES) or ""))
     targets = [word for word in _DIRECTORY.sub("", arguments).split() if word in rules]
-    for target in targets or [name for name in rules if not name.startswith(".")][:1]:
+    for target in targets or filter(None, [find_default_goal(rules)]):
         prerequisites, recipe = rules[target]
         lines = [*(f"make {name}" for name in prerequisites if name in rules), *recipe]
-        yield ScriptTask(target, " && ".join(f"({line})" for line in lines), directory)
+        yield ScriptTask(target, " && ".join(f"({line}\n)" for line in lines), directory)

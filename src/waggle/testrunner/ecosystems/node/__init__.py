@@ -1,5 +1,6 @@
 """JavaScript and TypeScript on Node: node:test, Jest, Vitest, Mocha, Playwright and AVA.
 
+tools        its test runners, linters and task runners
 detect       finds the test command and the project's dependencies
 inputs       finds calls in tests, for differential testing
 reporters/   preloaded into every Node process of a test run; detects the runner and hooks it
@@ -10,7 +11,7 @@ from __future__ import annotations
 import os
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -28,12 +29,13 @@ from waggle.testrunner.ecosystems.expected_values import (
     STRING_PATTERN,
     make_line_based_finder,
 )
+from waggle.testrunner.ecosystems.inspection import package_scripts
 from waggle.testrunner.ecosystems.manifests import encode_merged, merge_dependencies, require_table
 from waggle.testrunner.ecosystems.node import detect
 from waggle.testrunner.ecosystems.node.inputs import JAVASCRIPT
+from waggle.testrunner.ecosystems.node.tools import TOOLS
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
-from waggle.utils.parsing import get_nested, parse_nested
 
 _CANDIDATE_KEYS = frozenset(
     (
@@ -45,8 +47,6 @@ _CANDIDATE_KEYS = frozenset(
         "private", "publishConfig", "packageManager",
     )
 )  # fmt: skip
-_COMMAND_KEYS = ("scripts", "jest", "mocha", "ava", "tap", "vitest", "wireit")
-"""The keys of package.json that specify something to run."""
 _RUNNER_CONFIG = re.compile(
     r"(?:^|/)(?:ava|babel|cypress|jasmine|jest|karma|mocha|nightwatch|playwright|rollup|tap|tsup"
     r"|vite|vitest|wdio|web-test-runner|webpack)\.(?:config|workspace|projects)\.[^/]+$"
@@ -62,14 +62,6 @@ def _merge_package_json(base: bytes | None, candidate: bytes) -> bytes | None:
             is_dependency_table = key.endswith("ependencies")
             merged[key] = merge_dependencies(old.get(key), value) if is_dependency_table else value
     return encode_merged(merged, (old, base), (new, candidate), msgspec.json.encode)
-
-
-def _iterate_strings(value: object) -> Iterator[str]:
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, dict | list):
-        for item in value.values() if isinstance(value, dict) else value:
-            yield from _iterate_strings(item)
 
 
 def _may_drop_variables(reporter_env: ReporterEnv, path: str) -> bool:
@@ -102,22 +94,12 @@ class _JavaScript(Ecosystem):
         return bool(_RUNNER_CONFIG.search(path) or (is_package_root and _TOOL_CONFIG.search(path)))
 
     interpreters = ("node", "bun", "tsx", "ts-node")
-    runners = ("jest", "vitest", "mocha", "ava", "tap", "jasmine", "karma", "node .*--test")
-    task_runners = (("(?:npm|npx|pnpm|yarn|bun)", ("package.json",)),)
+    tools = TOOLS
     path_templates = ("{0}.js",)
     helper_config_pattern = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"
 
     def extract_manifest_commands(self, path: str, text: str) -> str | None:
-        if posixpath.basename(path) != "package.json":
-            return None
-        try:
-            manifest = parse_nested(msgspec.json.decode, text)
-        except ValueError:  # npm cannot run its scripts either
-            return ""
-        sections = (
-            [manifest.get(key) for key in _COMMAND_KEYS] if isinstance(manifest, dict) else []
-        )
-        return "\n".join(_iterate_strings(sections))
+        return package_scripts.read_commands(text) if package_scripts.FILE.fullmatch(path) else None
 
     markers = ("package.json",)
 
@@ -182,7 +164,7 @@ class _JavaScript(Ecosystem):
             return f"Install it, then the project's dependencies: npm install --global {program}"
         scripts = str(
             [
-                get_nested(project.read_toml_or_json("package.json"), "scripts")
+                package_scripts.read_scripts(project.read_text("package.json"))
                 for _, project in run.projects_by_working_dir
             ]
         )

@@ -9,8 +9,8 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
+from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
-from waggle.testrunner.ecosystems.packages.scripts import read_scripts
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.utils.parsing import get_nested, get_table
 
@@ -88,8 +88,8 @@ def _has_installed_packages(project: Project) -> bool:
 
 
 def _read_test_script(project: Project) -> str:
-    script = get_nested(project.read_toml_or_json("package.json"), "scripts", "test")
-    return script if isinstance(script, str) and "no test specified" not in script else ""
+    script = read_scripts(project.read_text("package.json")).get("test", "")
+    return "" if "no test specified" in script else script
 
 
 def find_test_command(project: Project) -> TestCommand | None:

@@ -1,5 +1,6 @@
 """Python: pytest with or without xdist, unittest, and the tools that start them.
 
+tools             its test runners, linters and task runners
 detect            finds the test command
 packages          finds a project's dependencies and how to install them
 missing_deps      diagnoses missing programs, modules and plugins
@@ -35,6 +36,7 @@ from waggle.testrunner.ecosystems.python.expected_values import (
     TEST_SCRIPT_FORMAT,
 )
 from waggle.testrunner.ecosystems.python.inputs import PYTHON as INPUTS
+from waggle.testrunner.ecosystems.python.tools import TOOLS
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 HERE = os.path.dirname(__file__)
@@ -139,13 +141,7 @@ class _Python(Ecosystem):
         return list(filter(None, versions))
 
     interpreters = (r"python[\d.]*",)
-    runners = (r"py\.?test", "unittest", "nose2?", "nosetests", "tox", "nox")
-    task_runners = (
-        ("tox", ("tox.ini", "tox.toml")),
-        ("nox", ("noxfile.py",)),
-        ("inv(?:oke)?", ("tasks.py",)),
-        ("doit", ("dodo.py",)),
-    )
+    tools = TOOLS
     path_templates = ("{0}.py", "{1}.py", "{1}/__main__.py")
     settings_files = ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg")
     tested_source_pattern = r"--cov[\w-]*[= ]\S+|.*\bdoctest\b.*"

@@ -16,6 +16,12 @@ from waggle.testrunner.ecosystems.base import (
     RunnerSummary,
     TestCommand,
 )
+from waggle.testrunner.ecosystems.check_tools import (
+    AuxiliaryTool,
+    Linter,
+    RunnerTool,
+    build_check_mode_pattern,
+)
 from waggle.testrunner.ecosystems.expected_values import ARGUMENT_PATTERN, make_line_based_finder
 from waggle.testrunner.ecosystems.manifests import make_toml_merger
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
@@ -39,6 +45,15 @@ def _merge_cargo_toml(base: bytes | None, candidate: bytes) -> bytes | None:
 _NEXTEST_SOURCE = "with `cargo install --locked cargo-nextest`"
 
 
+def _is_selected_member(project: Project, command: str, directory: str) -> bool:
+    manifest = project.read_text("Cargo.toml")
+    name = re.escape(directory.partition("/")[0])
+    is_excluded = re.search(rf"""(?m)^exclude *= *\[[^\]]*["']{name}\b""", manifest)
+    if is_excluded or "[workspace]" in project.enter(directory).read_text("Cargo.toml"):
+        return False
+    return bool(re.search(r"--(?:workspace|all)(?!\S)", command)) or "[package]" not in manifest
+
+
 class _Rust(Ecosystem):
     is_extension_language = True
     source_suffixes = (".rs",)
@@ -48,7 +63,34 @@ class _Rust(Ecosystem):
     manifest_mergers = ((r"cargo\.toml", _merge_cargo_toml),)
     restore_inline_tests = staticmethod(inline_tests.restore_test_modules)
 
-    runners = ("cargo (?:test|nextest)",)
+    tools = (
+        RunnerTool(
+            "cargo",
+            (".cargo/config", ".cargo/config.toml", ".config/nextest.toml"),
+            {
+                "Cargo.toml": r"test\b.*|(?:lib|bin|example)\b.*\.(?:test|doctest|harness)"
+                r"|package\.autotests|workspace\.default-members"
+                r"|profile\.(?:test|dev)\b.*\.(?:debug-assertions|overflow-checks|panic)"
+            },
+            command=r"cargo(?: \+\S+)? (?:test|nextest|llvm-cov|tarpaulin)",
+            stops_early=r"cargo (?:test|nextest)\b(?!.*--no-fail-fast|.*--lib|.*--doc)",
+            reaches=_is_selected_member,
+        ),
+        Linter(
+            "clippy",
+            ("clippy.toml", ".clippy.toml"),
+            {"Cargo.toml": r".*\blints\.clippy\b.*"},
+            command=r"cargo(?: \+\S+)? clippy",
+            reaches=_is_selected_member,
+        ),
+        Linter("cargo check"),
+        Linter(
+            "rustfmt|cargo fmt",
+            ("rustfmt.toml", ".rustfmt.toml"),
+            command=build_check_mode_pattern("rustfmt|cargo fmt"),
+        ),
+        AuxiliaryTool("cargo.deny", ("deny.toml",)),
+    )
     markers = ("Cargo.toml",)
 
     def find_test_command(self, project: Project) -> TestCommand:
