@@ -26,7 +26,9 @@ from waggle.testrunner.ecosystems.node.detect import list_workspace_members
 from waggle.testrunner.ecosystems.project_files import Project
 
 _RUNS_MANY = re.compile(r"(?<![\w-])(?:turbo|nx|lerna|run-[sp]|npm-run-all2?|concurrently) (.*)")
-_RUNS_ONE = re.compile(r"(?<![\w-])(?:npm|pnpm|yarn|bun|node(?= --run)) (?!exec|dlx|x )(.*)")
+_RUNS_ONE = re.compile(
+    r"(?<![\w-])(?:npm|pnpm|yarn|bun(?! test(?!\S))|node(?= --run)) (?!exec|dlx|x )(.*)"
+)
 _DIRECTORY = re.compile(r"(?<!\S)(?:-C|--(?:prefix|cwd|dir|directory))[= ]*(\S+)")
 _FILTER = re.compile(r"(?<!\S)(?:-F|-w|--filter|(?:--)?workspace)[= ]['\"]?(?!run\b)([^\s'\"]+)")
 _NO_SCRIPT = re.compile(r"\W.*|run\S*|workspaces|foreach")

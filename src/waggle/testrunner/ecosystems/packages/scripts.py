@@ -33,7 +33,9 @@ def expand_task_runner_command(
         names = (posixpath.join(directory, name) for name in MAKEFILES)
         makefile = next((path for path in names if path in paths), None)
         return _expand_make(argv[1:], makefile, paths, read) if makefile else None
-    match = re.fullmatch(r"(?:npm|pnpm|yarn|bun)(?: run(?:-script)?)? ([\w:.-]+)", " ".join(argv))
+    match = re.fullmatch(
+        r"(?:npm|pnpm|yarn|bun(?! test$))(?: run(?:-script)?)? ([\w:.-]+)", " ".join(argv)
+    )
     scripts = read_scripts(read(posixpath.join(directory, "package.json"))) if match else {}
     if match is None or match[1] not in scripts:
         return None
