@@ -8,13 +8,14 @@ servers           how settings and container images name databases and other ser
 inspection/       static analysis of a change: comments, assertions, runner settings
 packages/         dependency files, and the commands that install what they list
 calls, literals, expected_values, manifests    parsing that several ecosystems share
-deno/, go/, java, make, node/, php, python/, ruby, rust/    one ecosystem each
+bun/, deno/, go/, java, make, node/, php, python/, ruby, rust/    one ecosystem each
 generic           the tools and scripts that belong to none of those
 """
 
 from __future__ import annotations
 
 from waggle.testrunner.ecosystems.base import Ecosystem
+from waggle.testrunner.ecosystems.bun import BUN
 from waggle.testrunner.ecosystems.deno import DENO
 from waggle.testrunner.ecosystems.generic import GENERIC
 from waggle.testrunner.ecosystems.go import GO
@@ -27,7 +28,7 @@ from waggle.testrunner.ecosystems.ruby import RUBY
 from waggle.testrunner.ecosystems.rust import RUST
 
 ECOSYSTEMS: tuple[Ecosystem, ...] = (
-    PYTHON, DENO, NODE, RUST, GO, JAVA, RUBY, PHP, MAKE, GENERIC,
+    PYTHON, DENO, NODE, BUN, RUST, GO, JAVA, RUBY, PHP, MAKE, GENERIC,
 )  # fmt: skip
 """Test commands are detected in this order."""
 
