@@ -12,7 +12,7 @@ tools               whether a change touches the settings of a tool that is used
 settings            parses and compares those files
 runners             which test command a test file belongs to
 checks              which test runner, type checker or linter a command line runs
-tasks               the commands behind package scripts, make targets, tox and nox
+tasks               the commands behind package scripts, make targets and script files
 shell               splits a shell script into simple commands
 makefiles, package_scripts    read those files, and find what a command can reach in them
 """

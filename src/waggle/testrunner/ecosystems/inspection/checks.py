@@ -22,38 +22,14 @@ VARIANT = re.compile(
     r"|(?<= )verify\b"
 )
 """The parts of a command line that make a tool check something else."""
-INSTALL = re.compile(
-    r"(?:npm|pnpm|yarn|bun) (?:ci|install|i)(?: -[^g ]\S*)*$|yarn(?: --\S+)*$|uv sync\b"
-    r"|(?:poetry|pdm|bundle|composer) install\b|go mod download|cargo fetch"
-)
-"""A command that installs the project's own dependencies."""
 NO_CHECK = re.compile(
     r"(?:echo|printf|set|export|exit|true|rm|rimraf|mkdir|cp|mv|cat|ls|chmod|touch|sleep|which|for"
-    r"|command|fi|done|esac|source|wait|git (?!diff)|(?:go|cargo) build|docker\S* (?:build|pull))\b"
-    r"|\w+=\S*$|[{}]$|(?!\S*mvn).* (?:install|add|get)(?!\S)"
+    r"|command|esac|source|wait|git (?!diff)|(?:go|cargo) build|docker\S* (?:build|pull))\b"
+    r"|\w+=\S*$|(?!\S*mvn).* (?:install|add|get)(?!\S)"
     r"|.*(?:\b(?:npm|pnpm|bun) (?:i|ci)\b"
     r"| --(?:version|exit-zero|if-present)\b|\|\| *(?:true|:|echo))"
 )
 """A command that cannot find a fault in the project, or whose result is ignored."""
-BUILD = re.compile(
-    r"(?!.*(?:doc|image|storybook))(?:\b(?:npm|pnpm|yarn|bun|npx|turbo|nx|lerna|make|prisma)\b"
-    r".*\b(?:build|compile|generate|codegen)\b|.*\b(?:build_ext|maturin develop|go generate)\b"
-    r"|(?:(?:ba)?sh )?\S*(?:build|compile|generate)\S*\.sh\b)"
-)
-"""A command that produces files that tests may need."""
-NEEDS_CONTAINER = re.compile(r"\b(?:docker|podman)\b")
-NEEDS_DOWNLOAD = re.compile(r"\b(?:uvx|pipx|dlx|pre-commit|prek|tox|nox)\b")
-ACTION_COMMANDS = {
-    "golangci-lint-action": "golangci-lint run",
-    "ruff-action": "ruff check",
-    "black": "black --check .",
-    "pre-commit/action": "pre-commit run --all-files",
-    "prek-action": "prek run --all-files",
-    "clippy-check": "cargo clippy",
-    "staticcheck-action": "staticcheck ./...",
-    "cypress-io/github-action": "cypress run",
-}
-"""The command that a CI action stands for, by the end of the action's name."""
 STOPS_EARLY = re.compile(
     r" --?(?:bail|fail-?fast|stop-on-failure)(?![= ](?:0|false))\b"
     + "".join(rf"|\b(?:{tool.stops_early})" for tool in TOOLS if tool.stops_early)
