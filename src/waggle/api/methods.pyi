@@ -846,7 +846,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> DoctorReport:
-        """Check for problems and suggest fixes. This verifies the .waggle.toml in your working tree: it runs each test command on your last commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a change. If committed tests without services fail, it also runs them without the sandbox, in a copy. With [forge], it checks the token. --remote and --minutes check the remote instead."""
+        """Check for problems and suggest fixes. This verifies the .waggle.toml in your working tree: it runs each test command on your last commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a change. With [forge], it checks the token. --remote and --minutes check the remote instead."""
     def bug(
         self,
         file: str | PathLike[str] = ...,

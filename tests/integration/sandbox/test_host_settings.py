@@ -195,12 +195,13 @@ def test_doctor_explains_why_the_tests_fail_only_in_the_sandbox(workspace: Works
     script = 'rm calc.py; test -n "$SHOP_TOKEN"'
     settings = 'tests = ["sh check.sh"]\nplaceholder_tests = true\n'
     workspace.commit({"check.sh": script, ".waggle.toml": settings})
-    finding = diagnose()[-1]
-    assert "fails in the sandbox but passes outside it" in finding["what"]
-    assert "--env SHOP_TOKEN" in finding["next_step"]
+    assert "--env SHOP_TOKEN" in str(diagnose())
+    assert "error" not in [item["severity"] for item in diagnose("--sandbox", "none")]
     assert workspace.git("status", "--porcelain") == ""
     assert "error" not in [item["severity"] for item in diagnose(WAGGLE_ENV="UNSET,SHOP_TOKEN")]
-    assert "both in the sandbox and outside" in diagnose("--test", "false")[-1]["what"]
+    mark = workspace.directory / "ran-outside"
+    assert diagnose("--test", f"touch {mark}; false")[0]["severity"] == "error"
+    assert not mark.exists()
     assert "timed out" in diagnose("--test", "sleep 600", "--timeout", "1")[0]["what"]
     assert diagnose("--quick") == []
     assert not list(workspace.worktrees.glob("doctor-*"))

@@ -222,8 +222,7 @@ def doctor(  # noqa: PLR0913 - one for each option
 
     This verifies the .waggle.toml in your working tree: it runs each test command on your last
     commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a
-    change. If committed tests without services fail, it also runs them without the sandbox, in a
-    copy. With [forge], it checks the token. --remote and --minutes check the remote instead.
+    change. With [forge], it checks the token. --remote and --minutes check the remote instead.
     """
     runs_tests = not (quick or remote or minutes)
     if runs_tests and not has_store(context):
@@ -278,9 +277,7 @@ def _check_settings(
     if any(finding.severity == "error" for finding in reported):
         return
     content = read_checkout_file(context)
-    yield from settings.verify_settings(
-        context, content, options, runs_tests=runs_tests, may_leave_sandbox=True
-    )
+    yield from settings.verify_settings(context, content, options, runs_tests=runs_tests)
     yield from settings.check_settings_apply(context, content)
 
 

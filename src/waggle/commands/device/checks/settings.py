@@ -44,12 +44,8 @@ def verify_settings(
     options: TestOptions,
     *,
     runs_tests: bool = True,
-    may_leave_sandbox: bool = False,
 ) -> list[Diagnosis]:
-    """Verify `content` as `.waggle.toml` on the last commit. Problems are findings.
-
-    With `may_leave_sandbox`, failing tests also run outside the sandbox, for comparison.
-    """
+    """Verify `content` as `.waggle.toml` on the last commit. Problems are findings."""
     findings = []
     try:
         loaded = policy.parse_policy(content)
@@ -67,9 +63,7 @@ def verify_settings(
             head = commits.resolve_head_commit(context.cwd_repository)
             commit = _commit_settings(context, head, content)
             config = resolve_test_config(context, replace(options, tests=settings.tests), commit)
-            # `waggle apply` can put an agent's commands into the uncommitted file.
-            is_trusted = may_leave_sandbox and commit == head
-            findings += _check_tests(context, config, commit, may_leave_sandbox=is_trusted)
+            findings += _check_tests(context, config, commit)
     except WaggleError as error:
         if error.code == "interrupted":
             raise
@@ -129,9 +123,7 @@ def check_settings_apply(context: Context, content: bytes) -> Diagnoses:
         yield make_warning("settings", message, next_step)
 
 
-def _check_tests(
-    context: Context, config: TestConfig, commit: str, *, may_leave_sandbox: bool
-) -> Diagnoses:
+def _check_tests(context: Context, config: TestConfig, commit: str) -> Diagnoses:
     """Run the baseline of `commit`, and report each command and what a worker would do."""
     test_env = build_environment(context, config)
     committed_hosts = allow_list.resolve_allowed_hosts(context, config.options.network, None)
@@ -148,18 +140,6 @@ def _check_tests(
                 raise
             problem = error
         yield from test_reports.report_baseline(tests, problem)
-    inside = tests.runner.latest_baseline
-    if not may_leave_sandbox or test_env.sandbox.policy.services or inside is None:
-        return  # outside the sandbox, tests could change the data in the user's own servers
-    has_failures = not all(map(config.settings.excuses.is_listed, inside.suite.failing))
-    if has_failures and not any(run.ended.timed_out for run in inside.test_runs):
-        context.emit("testing", "Some failed. Running them in a copy outside the sandbox...")
-        unconfined = replace(config, options=replace(config.options, sandbox="none"))
-        outside_env = build_environment(context, unconfined).with_allowed_hosts(None)
-        with _open_tests(context, outside_env, config) as outside_tests:
-            run_tests = outside_tests.runner.run_tests_with_modified_files
-            outside = context.run_async(run_tests(commit, "outside"))
-        yield from test_reports.compare_with_outside(test_env.sandbox, inside.suite, outside.suite)
 
 
 @contextmanager

@@ -18,7 +18,7 @@ from waggle.sandbox.base import Sandbox
 from waggle.testrunner.runs.output_parser import is_assertion_failure
 from waggle.testrunner.runs.runner import TestRun, parse_run_output
 from waggle.testrunner.suites.excuses import find_isolated_failures, get_test_file
-from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures, find_fixed_tests
+from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
 from waggle.utils.text import format_test_names
 from waggle.workqueue.integration.branch_tests import QueueTests
 
@@ -26,8 +26,6 @@ CODE = "sandbox-tests"
 ORDINARY_FAILURES_MAX = 3
 """More unexcused failures than this in one command suggest a wrong set-up."""
 NAMES_MAX = 3
-LISTED_MAX = 30
-"""The most withheld items that are listed if the output points to none of them."""
 _FIX_HINT = "Correct the settings or the code, then run `waggle doctor` again."
 
 
@@ -43,6 +41,9 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
             run = tested.suite.select_command(test_run.command)
             yield _report_command(tests, test_run, run)
             yield from _report_skipped_files(test_run, run)
+    baselines = [runner.latest_baseline for runner in tests.runners]
+    if any(tested and tested.suite.failing for tested in baselines):
+        yield from _suggest_sandbox_causes(tests.test_env.sandbox)
     if problem is not None:
         yield make_error(CODE, problem.message, problem.next_step)
     elif tests.start_error:
@@ -110,22 +111,8 @@ def _report_skipped_files(test_run: TestRun, run: SuiteRun) -> Diagnoses:
         yield make_warning(CODE, message, next_step)
 
 
-def compare_with_outside(sandbox: Sandbox, inside: SuiteRun, outside: SuiteRun) -> Diagnoses:
-    """Report whether the failures `inside` the `sandbox` also occur `outside` it."""
-    if outside.setup_error:
-        return
-    sandbox_only = sorted(find_fixed_tests(inside, outside))
-    if not sandbox_only:
-        message = "the tests fail both in the sandbox and outside it"
-        yield make_note(CODE, message, "Look for the cause in the settings or the code.")
-        return
-    names = format_test_names(sandbox_only, NAMES_MAX)
-    message = f"this fails in the sandbox but passes outside it: {names}"
-    next_step = (
-        "Grant a path with --readable PATH or --writable PATH, or a local port with --port N."
-    )
-    if items := withheld.find_suspects_in_project(sandbox) or withheld.list_withheld(sandbox):
-        cause, remedy = withheld.format_withheld(items, LISTED_MAX)
-        message += f"; {cause}"
-        next_step += f" {remedy}"
-    yield make_error(CODE, message, next_step)
+def _suggest_sandbox_causes(sandbox: Sandbox) -> Diagnoses:
+    """Name what `sandbox` withholds although the project's files mention it."""
+    if suspects := withheld.find_suspects_in_project(sandbox):
+        message, next_step = withheld.format_withheld(suspects)
+        yield make_note(CODE, f"{message}, which the tests may need", next_step)
