@@ -6,6 +6,7 @@ The steps are enumerated here without waggle's reader, so that a step which it d
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -108,10 +109,13 @@ def find_state(step: ListedStep, unmatched: list[ProjectCheck], output: Sequence
 
 
 def measure_checkout(checkout: Path) -> tuple[str, list[tuple[ListedStep, str]]]:
-    """Return the commit of `checkout`, and the state of each step in a fresh clone of it."""
+    """Return the commit of `checkout`, and the state of each step in a copy of it."""
     with tempfile.TemporaryDirectory(prefix="waggle-application-") as directory:
         root = Path(directory)
-        run_program(root, "git", "clone", "--shared", str(checkout.resolve()), ".")
+        run_program(root, "git", "clone", "--shared", "--no-checkout", str(checkout.resolve()), ".")
+        run_program(root, "git", "reset")
+        ignore = shutil.ignore_patterns(".git")
+        shutil.copytree(checkout, root, symlinks=True, ignore=ignore, dirs_exist_ok=True)
         output = run_program(root, sys.executable, "-P", "-m", "waggle", "init").splitlines()
         context = Context(cwd=directory, environ=build_environment(), runtime=create_runtime())
         checks = build_proposal(context, read_checkout_policy(context)).checks
