@@ -17,7 +17,7 @@ BENCHMARKS = {
     "replay": ("replay", "replay the commits of a clone through `waggle work`"),
     "replay-table": ("replay.table", "turn the result files of `replay` into its page"),
     "pairs": ("replay.pairs", "race real commits against wrong variants of themselves"),
-    "applications": ("applications", "correct and breaking changes in small applications"),
+    "applications": ("applications", "steps of CI that are lost in public applications"),
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "ranking": ("ranking", "the vote weighting, compared with other methods"),
     "agreement": ("ranking.agreement", "the choice and the review order, on recorded patches"),

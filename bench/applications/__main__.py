@@ -31,7 +31,7 @@ def measure_ci_steps(checkouts: Sequence[Path]) -> str:
         name = checkout.resolve().name.replace("+", "/")
         commit, states = ci_steps.measure_checkout(checkout)
         for step, state in states:
-            if state not in {"proposed", "named"}:
+            if state != "named":
                 print(state, name, step.file, step.job, repr(step.text), sep="\t")
         counts = Counter(state for _, state in states)
         totals += counts

@@ -23,12 +23,13 @@ from waggle.commands.test_detection import build_proposal, read_checkout_policy
 from waggle.system import create_runtime
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 
-STATES = ("run", "proposed", "named", "skipped", "no check", "not gating", "lost")
+STATES = ("run", "named", "skipped", "no check", "not gating", "lost")
 _WORKFLOW = re.compile(r"\.\w+/workflows/[^/]+\.ya?ml")
 _GITLAB = re.compile(r"\.gitlab-ci\.yml|\.gitlab/ci/.*\.yml")
 _OTHER_CI = re.compile(
     r"(?i).*jenkinsfile.*|.*(?:circle|travis|pipelines|buildkite|woodpecker|drone|cirrus|appveyor"
-    r"|pre-commit-config|cloudbuild|taskcluster|\.semaphore).*\.ya?ml"
+    r"|pre-commit-config|cloudbuild|taskcluster|\.semaphore|codeclimate|readthedocs|codecov)"
+    r".*\.ya?ml|netlify\.toml"
 )
 _CHANGE_EVENT = re.compile(r"push|pull_request.*|merge_group|workflow_call|workflow_run")
 
@@ -103,7 +104,7 @@ def find_state(step: ListedStep, unmatched: list[ProjectCheck], output: Sequence
         if check.state != "not run":
             return check.state
         if any(check.job_key in line and check.name in line for line in output):
-            return "named" if check.reason else "proposed"
+            return "named"
         break
     return "lost" if step.is_gating else "not gating"
 

@@ -127,20 +127,29 @@ def propose_test_settings(
     proposal = build_proposal(context, configured, services)
     unrun = [check for check in proposal.checks if check.state == "not run"]
     added = tuple(describe_check(check) for check in unrun if not check.reason)
-    changes: dict[str, object] = {}
+    toml = ""
     if added:
-        changes["tests"] = proposal.settings.tests
+        entries = (_format_test(command, configured) for command in proposal.settings.tests)
+        toml += f"tests = [{', '.join(entries)}]\n"
     if proposal.settings.setup != configured.setup:
-        changes["setup"] = proposal.settings.setup
+        toml += f"setup = {_format_toml(proposal.settings.setup)}\n"
     return ProposedTests(
         tests=proposal.settings.tests,
         setup=proposal.settings.setup,
-        toml="".join(  # JSON's strings and lists are also TOML's
-            f"{name} = {json.dumps(value, ensure_ascii=False)}\n" for name, value in changes.items()
-        ),
+        toml=toml,
         added=added,
         untranslated=tuple(_describe_checks([check for check in unrun if check.reason])),
     )
+
+
+def _format_test(command: str, settings: policy.WorkPolicy) -> str:
+    if paths := settings.test_paths.get(command):
+        return f"{{ run = {_format_toml(command)}, paths = {_format_toml(paths)} }}"
+    return _format_toml(command)
+
+
+def _format_toml(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)  # JSON's strings and lists are also TOML's
 
 
 def describe_check(check: ProjectCheck) -> str:
@@ -175,11 +184,14 @@ def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
 
 
 def announce_unrun_checks(
-    context: Context, commands: Sequence[str], setup: str | None = None
+    context: Context,
+    commands: Sequence[str],
+    setup: str | None,
+    settings: policy.WorkPolicy | None = None,
 ) -> None:
     """Print one line if a check is neither skipped nor run by the test `commands` or `setup`."""
     settings = structs.replace(
-        read_committed_policy(context),
+        settings or read_committed_policy(context),
         tests=tuple(commands) or ("",),  # a run without tests does not run the detected ones
         slow_tests=(),
         setup=setup,

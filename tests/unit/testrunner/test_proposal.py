@@ -142,7 +142,7 @@ def test_known_check_is_proposed_once(step: str, tmp_path: Path) -> None:
         "npm run check-and-ship", "pytest\n./ship || true", "ssh host pytest", "mvn verify deploy",
         "make other", "pip install a\nbin/scan", "echo $(scan)", "npm install-test", "cargo build",
         "mypy ${{ matrix.package }}", "docker compose run app mypy .", "cat <<E\npytest\nE",
-        "npm run lint:fix", "go generate ./...\ngit diff --exit-code",
+        "npm run lint:fix", "gradle test shipIt", "go generate ./...\ngit diff --exit-code",
         {"uses": "someone/setup-and-scan@v1"}, {"uses": "./.github/actions/setup"}, {"a": "b"},
         {"run": "mypy .", "working-directory": "../other"}, {"run": "echo", "shell": "python"},
         {"run": "mypy .", "continue-on-error": True}, {"run": "mypy .", "if": "failure()"},

@@ -83,6 +83,14 @@ STORE=store
     assert "starts empty" in notes
 
 
+def test_proposed_tests_keep_their_paths(tmp_path: Path) -> None:
+    entry = '{ run = "jest", paths = ["web/**"] }'
+    files = {".waggle.toml": f"tests = [{entry}]", ".gitlab-ci.yml": "types: {script: mypy .}"}
+    proposal = propose_test_settings(make_context(tmp_path, files))
+    assert proposal
+    assert proposal.toml == f'tests = [{entry}, "mypy ."]\n'
+
+
 def test_declared_tables_are_not_proposed_again(tmp_path: Path) -> None:
     declared = (
         '[services.db]\nkind = "postgres"\n[services.sql]\nrun = "x"\nport = 3306\n'

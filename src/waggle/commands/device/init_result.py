@@ -82,7 +82,7 @@ def _format_proposal(
     if toml:
         yield "proposed for .waggle.toml, but not verified:"
         yield from (f"    {line}".rstrip() for line in toml.splitlines())
-    yield from (f"cannot run: {check}" for check in tests.untranslated)
+    yield from (f"not run: {check}" for check in tests.untranslated)
     yield from (f"note: {note}" for note in services.notes)
     if toml and written is None:
         yield "to use the proposal, run `waggle init --write`, then verify it with `waggle doctor`"

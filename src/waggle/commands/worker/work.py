@@ -316,7 +316,9 @@ async def _run_worker(
         **_build_reservation_callbacks(context, worker_factory.by.name),
     )
     worker_factory.claim_primary_target(context.environ)
-    announce_unrun_checks(context, config.tests.branch_commands, effective_policy.setup)
+    announce_unrun_checks(
+        context, config.tests.branch_commands, effective_policy.setup, effective_policy
+    )
     worker = Worker(worker_context, config, onto)
     has_remote = bool(context.space.list_log_remotes())
     shutdown = Shutdown(

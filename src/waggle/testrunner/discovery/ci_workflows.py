@@ -36,8 +36,10 @@ _OTHER_SYSTEMS = """
     .build.y*ml .builds *cloudbuild*.y*ml buildspec*.y*ml .zuul* zuul.* .tekton .taskcluster.y*ml
     .prow* .evergreen* bitrise.y*ml codemagic.y*ml codefresh.y*ml .harness bamboo-specs
     wercker.y*ml .scrutinizer.y*ml .styleci.y*ml .packit.y*ml .gitlab-ci.yaml .tangled/workflows
+    jenkinsfile* *.[jJ]enkinsfile .codeclimate.y*ml .readthedocs.y*ml *codecov.y*ml netlify.toml
+    .github/codecov.y*ml vercel.json .sonarcloud.properties .deepsource.toml .codacy.y*ml
 """
-"""Globs of the files and directories of CI systems that are named, but not parsed."""
+"""Globs of the files and directories of CI systems and hosted checks that are only named."""
 _UNRELATED_EVENT = re.compile(
     r"schedule|workflow_dispatch|release|issues|discussion\w*|label|milestone|delete|fork|watch"
 )
@@ -81,7 +83,9 @@ def read_jobs(project: Project) -> Iterator[CiJob]:
         except ValueError as error:
             yield _make_unread_job(file, "", str(error))
     for file in find_files(project, _OTHER_SYSTEMS.split()):
-        yield _make_unread_job(file, "", "waggle does not read this CI system")
+        yield _make_unread_job(
+            file, "", "it configures a service whose checks waggle does not read"
+        )
     if project.find_existing(_PRE_COMMIT_FILE):  # pre-commit.ci needs no other file
         yield CiJob(file=_PRE_COMMIT_FILE, steps=(CiStep(script="pre-commit run --all-files"),))
 
@@ -208,7 +212,7 @@ def _list_workflow_steps(workflow: dict[str, Any], job: dict[str, Any]) -> Itera
             unread=unread,
             is_conditional=_is_conditional(job) or _is_conditional(step),
         )
-        if "GITHUB_ENV" in script:  # it sets variables for the later steps
+        if re.search(r"(?:GITHUB|GITEA|FORGEJO)_ENV", script):  # it affects the later steps
             inherited["GITHUB_ENV"] = _UNKNOWN_VALUE
 
 
@@ -274,7 +278,9 @@ def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
     job |= resolve_inheritance(document, document[name])
     if unknown := job.keys() & {"trigger", "parallel", "inherit", "run"}:
         raise ValueError(f"waggle does not read its `{min(unknown)}`")
-    items = as_list(job["before_script"]) + as_list(job.get("script") or _UNKNOWN_VALUE)
+    if not job.get("script"):
+        raise ValueError("waggle found no script for it")
+    items = as_list(job["before_script"]) + as_list(job["script"])
     lines = [get_text(line) or _UNKNOWN_VALUE for item in items for line in as_list(item)]
     _require_at_most(sum(map(len, lines)), EXPANDED_CHARS_MAX)
     variables = _merge_variables(document.get("variables"), job.get("variables"))

@@ -28,8 +28,11 @@ from waggle.utils.text import sanitize_line
 COMMAND_CHARS_MAX = 500
 SCRIPTS_MAX = 30
 """Maximum number of package scripts, make targets and script files behind one proposal."""
-_SHIPS = re.compile(r"(?i)deploy|publish|(?<!--)release|upload|\bpush|\bjib|\bprod(?:uction)?\b")
-_CHANGES_OR_WAITS = re.compile(r"--(?:fix|write|watch)(?!\S)")
+_DOES_MORE = re.compile(
+    r"(?i)deploy|publish|(?<!--)release|upload|\bpush|--(?:fix|write|watch)(?!\S)|\$"
+    r"|^(?:mvn|gradle|rake|rails)\b.* (?!-|(?:clean|build|package|verify|\S*(?:test|check))(?!\S))"
+)
+"""The arguments with which even a known tool may ship, change files or wait."""
 _UTILITY = re.compile(
     r"(?:|cd|set|export|echo|printf|exit|true|false|test|'\[+'|grep|tee|cat|wc|diff|git diff)"
     r"(?: |$)"
@@ -65,7 +68,7 @@ def propose_tests(
             continue
         local = _localize_step(project, step)
         command = step_matching.format_step(local)
-        reason = _find_obstacle(project, check, settings) or _find_missing_program(project, local)
+        reason = _find_obstacle(project, step, settings) or _find_missing_program(project, local)
         extended = structs.replace(settings, tests=(*settings.tests, command))
         if len(extended.tests) > commands_max:
             reason = reason or f"at most {commands_max} test commands are allowed"
@@ -112,22 +115,19 @@ def _list_untested_packages(
 
 def _localize_step(project: Project, step: CiStep) -> CiStep:
     """Return `step` with this machine's spelling of its program, if that still covers it."""
-    script = checks.localize_command(project.enter(step.directory), step.script)
+    script = checks.localize_command(project.enter(step.directory[:COMMAND_CHARS_MAX]), step.script)
     local = structs.replace(step, script=script)
     running = set(step_matching.list_executions(step_matching.format_step(local), {}))
     return local if step_matching.is_run(step, running) else step
 
 
-def _find_obstacle(project: Project, check: ProjectCheck, settings: CheckSettings) -> str:
-    """Return why `check` would not be safe, or not the same, as a test command; or else ""."""
-    step = check.step
+def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> str:
+    """Return why `step` would not be safe, or not the same, as a test command; or else ""."""
     command = step_matching.format_step(step)
     if len(command) > COMMAND_CHARS_MAX or not "".join(command.split()).isprintable():
         return "it is not a short, printable command"
     if step.is_conditional:
         return "CI may not require it of every change, or on this system"
-    if _SHIPS.search(f"{step.name} {command}"):
-        return "it may deploy or publish"
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
         extra = ", ".join(sorted(settings.env.keys() - step.variables.keys()))
         return f"[env] sets {extra}, which this step does not; `env -u NAME COMMAND` unsets one"
@@ -150,9 +150,10 @@ def _find_unknown_command(project: Project, step: CiStep) -> str:
                 return "its directory is not in the repository"
             if _UTILITY.match(text):
                 continue
-            if inner := _read_called_script(project, command):
+            is_plain = not _DOES_MORE.search(text)
+            if is_plain and (inner := _read_called_script(project, command)):
                 pending.append(parse_script(inner, directory))
-            elif _is_known_check(text):
+            elif is_plain and _is_known_check(text):
                 has_check = True
             else:
                 return f"waggle does not know that `{sanitize_line(command.text, 40)}` only checks"
@@ -173,8 +174,6 @@ def _is_known_check(text: str) -> bool:
     """Return whether the program of the command `text`, and not an argument, is a known tool."""
     text = _INTERPRETER.sub("", text)
     arguments = text.partition(" ")[2]
-    if _SHIPS.search(text) or _CHANGES_OR_WAITS.search(text) or "$" in text:
-        return False
     return checks.identify_tool(text)[0] not in ("", checks.identify_tool(arguments)[0])
 
 

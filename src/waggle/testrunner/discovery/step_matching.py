@@ -28,7 +28,8 @@ _NO_CHECK_COMMAND = re.compile(
     r"(?s)(?!.*(?:--dry-run|--check|\$\{\w+:?\?))(?:sudo )?(?:echo|mkdir|cd"
     r"|set -[eux]+(?:o pipefail)?$|yarn(?: --\S+)*$|go install \S+@\S+$"
     r"|(?:apt-get|apt|apk|dnf|brew|pip3?|pipx|uv (?:pip|tool|python)|gem|playwright)(?: -\S+)*"
-    r" (?:install|update|add)|npm ci|(?:npm|pnpm|bun) (?:install|i)|uv sync|go mod download"
+    r" (?:install|update|add)|(?:npm|bun) ci|(?:npm|pnpm|bun) (?:install|i)"
+    r"|uv sync|go mod download"
     r"|(?:yarn|poetry|pdm|bundle|composer) install|cargo fetch|mix deps.get|dotnet restore"
     r"|corepack enable|rustup (?:component|target) add)(?: .*)?"
 )
@@ -88,9 +89,10 @@ def _is_preparation(command: SimpleCommand) -> bool:
 
 
 def summarize_step(step: CiStep) -> str:
-    """Return the action or script of `step` on one line, without its installs and variables."""
+    """Return the action or script of `step` on one line, without its installs."""
     commands = [command.text for command in _split_independent(step.script, "")]
-    return " ".join(("; ".join(commands) or step.script or step.action).split())
+    text = "\n".join(commands) or step.script or step.action
+    return " ".join(text.strip().replace("\\\n", "").replace("\n", "; ").split())
 
 
 def is_no_check(step: CiStep) -> bool:

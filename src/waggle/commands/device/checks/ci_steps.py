@@ -13,6 +13,7 @@ from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
 directory and variables. Write a whole script as `cd DIR && NAME=value bash -e -c 'SCRIPT'`.
+`waggle init --write` adds those without a remark in parentheses.
 To leave one out, add `"KEY" = "the reason"` below `[skipped]`, with the key in quotes above.
 A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a file."""
 
