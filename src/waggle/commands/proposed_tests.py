@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from waggle.utils.model import Model
 
-EDIT_HINT = "put this at the top of .waggle.toml, in place of any such setting, and commit it"
 TABLE_HINT = "add this at the end of .waggle.toml and commit it"
 
 

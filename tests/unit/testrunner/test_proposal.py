@@ -227,6 +227,7 @@ def test_bad_workflow_is_named(file: str, text: str, tmp_path: Path) -> None:
         ("pytest && npm test", "`npm test` does not run"),
         ("npm run all", "`npm run lint` does not run"),
         ("sh scripts/ci.sh", "`ruff check .` does not run"),
+        ("A=1 bash -e -c 'pytest\nmypy .'", "`mypy .` does not run"),
         ("pytest -qx", "may skip"),
         ("cargo test", "may skip"),
         ("cargo test --no-fail-fast", ""),

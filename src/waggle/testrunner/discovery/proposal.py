@@ -19,6 +19,7 @@ from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck,
 from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
 from waggle.testrunner.ecosystems.inspection import checks
+from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.inspection.shell import SimpleCommand, join_path, parse_script
 from waggle.testrunner.ecosystems.node.detect import detect_package_manager
 from waggle.testrunner.ecosystems.packages import scripts
@@ -86,7 +87,7 @@ def _extend_setup(setup: str | None, install: str) -> str | None:
 
 def _list_check_scripts(project: Project) -> Iterator[PackageTests]:
     """Yield the usual checks in package.json, which stand in for CI if there is none."""
-    for name in scripts.read_scripts(project.read_text("package.json")):
+    for name in read_scripts(project.read_text("package.json")):
         if _CHECK_SCRIPT.fullmatch(name):
             command = f"{detect_package_manager(project)[0]} run {name}"
             yield PackageTests(directory="", command=command, reason="", is_run=False)

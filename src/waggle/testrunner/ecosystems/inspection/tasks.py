@@ -22,6 +22,7 @@ from waggle.testrunner.ecosystems.inspection.package_scripts import (
     list_script_commands,
     read_scripts,
 )
+from waggle.testrunner.ecosystems.inspection.shell import parse_script
 from waggle.testrunner.ecosystems.node.detect import list_workspace_members
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -48,6 +49,9 @@ class ScriptTask(Struct, frozen=True):
 
 def expand_tasks(project: Project, command: str) -> list[ScriptTask]:
     """Return the project's tasks that `command` runs, or none if it runs a program directly."""
+    if re.match(r"(?:ba)?sh -e[\w -]*c ", command):  # the form of a whole step of CI
+        script = parse_script(command).commands[0].argv[-1:]
+        return [ScriptTask("", "\n".join(("set -e", *script)))]
     if match := re.match(r"g?make\b(.*)", command):
         return list(_expand_make(project, match[1]))
     if match := _RUNS_MANY.search(command) or _RUNS_ONE.search(command):
