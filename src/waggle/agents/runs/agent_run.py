@@ -200,7 +200,10 @@ class AgentRun:
         )
         self.steering.record_offer(briefing, self.log_path)
         for warning in self.run_context.logins.take_warnings():
-            self._emit("warning", message=warning)
+            if self.run.base is None:
+                self._emit("warning", message=warning)
+            else:  # a worker's runs share these warnings, so one may concern another task
+                self.on_event(Event(event="warning", task="", message=warning))
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
         agent_process = await process.start_program(
             start, stdin, self.log_path, self.pid_file, self.stdout_path

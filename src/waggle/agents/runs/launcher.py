@@ -72,9 +72,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         broker=broker,
         directory=directory,
     )
-    logins.add_warnings(
-        describe_missing_files(test_env.sandbox, tree, prompt, task.body.folder or "")
-    )
+    logins.add_warnings(describe_missing_files(test_env.sandbox, tree, task, prompt))
     return start, launch.stdin
 
 

@@ -15,9 +15,10 @@ from waggle.sandbox import mounts
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
 from waggle.sandbox.withheld import Withheld, describe_path
+from waggle.state.tasks import Task
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems.packages.formats import find_format
-from waggle.utils.text import sanitize_line
+from waggle.utils.text import sanitize_line, shorten_id
 from waggle.worktree.run_dirs import Worktree
 
 WORDS_MAX = 5000
@@ -30,15 +31,14 @@ _PATH_FORMS = (
 )
 
 
-def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: str, folder: str) -> list[str]:
-    """Return a warning for each file that `tree` lacks and a manifest or the text `task` names.
-
-    `folder` is the directory in which the task was written.
-    """
+def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: Task, prompt: str) -> list[str]:
+    """Return a warning for each file that `tree` lacks and a manifest or `prompt` names."""
     if sandbox.repository.work_tree is None:
         return []
     files = CommitFiles(sandbox.repository, tree.base)
-    texts = [("the task", "", task), ("the task", folder, task), *_read_manifests(sandbox, files)]
+    folders = dict.fromkeys(("", task.body.folder or ""))
+    texts = [(f"task {shorten_id(task.id)}", folder, prompt) for folder in folders]
+    texts += _read_manifests(sandbox, files)
     warnings = {}
     for source, directory, text in texts:
         for word, path in _find_user_paths(sandbox, directory, text):
