@@ -83,10 +83,8 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
         environ = redirect_config_dir_env_vars(environ, visible_home)
     is_provider_key = command_lines.build_api_key_filter(command)
     exposed_paths = [*(find_paths_in_argv(argv, root) if root else ()), *installer.exposed_paths]
-    if root and not sandbox.capabilities.keeps_repository_path:
-        _copy_project_files(root, tree, _list_project_paths(root, find_paths_in_argv(argv, root)))
-    if root:  # otherwise an empty file, the mount point, would become part of the candidate
-        _copy_project_files(root, tree, _list_project_paths(root, sandbox.policy.readable))
+    if root:
+        _copy_granted_files(sandbox, root, tree, argv)
     try:
         sandbox = services.open(sandbox, tree, test_env.entropy) if services else sandbox
         if sandbox.is_proxied:
@@ -222,6 +220,14 @@ def _list_project_files(repository: Repository, client: str) -> ProjectSettings 
     return ProjectSettings(
         root=repository.work_tree, tracked=list_files("**/"), untracked=sorted(untracked)
     )
+
+
+def _copy_granted_files(sandbox: Sandbox, root: str, tree: Worktree, argv: Sequence[str]) -> None:
+    """Give `tree` the project's untracked files that `--readable` or the command `argv` names."""
+    paths = list(sandbox.policy.readable)  # a mount alone leaves an empty file in the candidate
+    if not sandbox.capabilities.keeps_repository_path:
+        paths += find_paths_in_argv(argv, root)
+    _copy_project_files(root, tree, _list_project_paths(root, paths))
 
 
 def _list_project_paths(root: str, paths: Sequence[str]) -> list[str]:

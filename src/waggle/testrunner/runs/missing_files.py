@@ -14,7 +14,7 @@ from itertools import islice
 from waggle.sandbox import mounts
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
-from waggle.sandbox.withheld import Withheld, describe_path
+from waggle.sandbox.withheld import describe_path, format_withheld
 from waggle.state.tasks import Task
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems.packages.formats import find_format
@@ -48,14 +48,18 @@ def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: Task, prompt:
     return list(warnings.values())
 
 
-def list_hidden_dependencies(sandbox: Sandbox, commit: str) -> list[Withheld]:
-    """Return the paths outside the project that its manifests name and the sandbox hides."""
+def describe_hidden_dependencies(sandbox: Sandbox, commit: str) -> str:
+    """Return advice about the paths that a manifest names and the sandbox hides, or ""."""
     paths = {
         path
         for _, directory, text in _read_manifests(sandbox, CommitFiles(sandbox.repository, commit))
         for _, path in _find_user_paths(sandbox, directory, text)
     }
-    return [describe_path(sandbox, path) for path in sorted(paths) if sandbox.hides_path(path)]
+    hidden = [describe_path(sandbox, path) for path in sorted(paths) if sandbox.hides_path(path)]
+    if not hidden:
+        return ""
+    cause, next_step = format_withheld(hidden)
+    return f"The tests may fail because {cause}, which a manifest names. {next_step}"
 
 
 def _read_manifests(sandbox: Sandbox, files: CommitFiles) -> Iterator[tuple[str, str, str]]:

@@ -35,7 +35,6 @@ from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, TestOutcome, 
 from waggle.testrunner.runs import command_paths, reporting, shared_ports
 from waggle.testrunner.runs.build_cache import BuildCache
 from waggle.testrunner.runs.environment_errors import find_blocker
-from waggle.testrunner.runs.missing_files import list_hidden_dependencies
 from waggle.testrunner.runs.output_parser import TestOutput, parse_summary
 from waggle.testrunner.runs.read_observer import ReadObserver
 from waggle.testrunner.runs.reads import FileReads
@@ -495,11 +494,11 @@ def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
     )
     if test_run.ended.timed_out or not (status or blocker):
         return blocker
-    return _add_withheld_suspects(env.sandbox, parsed, blocker, test_run.test_commit)
+    return _add_withheld_suspects(env.sandbox, parsed, blocker)
 
 
 def _add_withheld_suspects(
-    sandbox: Sandbox, output: TestOutput, blocker: Blocker | None, tested: TestCommit | None
+    sandbox: Sandbox, output: TestOutput, blocker: Blocker | None
 ) -> Blocker | None:
     """Return `blocker`, extended by what the sandbox withheld and the failure points to.
 
@@ -508,8 +507,6 @@ def _add_withheld_suspects(
     """
     has_working_tests = output.has_pass_or_assertion_failure
     suspects = find_suspects(sandbox, output.command, output.text)
-    if tested and not (suspects or has_working_tests):
-        suspects = list_hidden_dependencies(sandbox, tested.commit)
     if not (suspects or blocker or has_working_tests):
         suspects = find_suspects_in_project(sandbox, output.command)
     if not suspects:

@@ -16,6 +16,7 @@ from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.environment_errors import UnexplainedFailure
+from waggle.testrunner.runs.missing_files import describe_hidden_dependencies
 from waggle.testrunner.runs.protections import list_missing_protections
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.setup.environments import SetupError
@@ -57,7 +58,10 @@ async def check_baseline(
     environments = suite_runner.environments
     await suite_runner.require_working_services(commit)
     tested = await suite_runner.run_baseline(commit)
-    warnings = []
+    hidden = await asyncio.to_thread(
+        describe_hidden_dependencies, environments.base_env.sandbox, commit
+    )
+    warnings = [hidden] if tested.suite.failing else []
     has_sign = dict.fromkeys(tested.suite.commands, False)
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:
@@ -77,7 +81,9 @@ async def check_baseline(
                 _suggest_known_failures(suite_runner, tested.suite) if excuses_failures else ""
             )
             message = _describe_fatal_blocker(test_run, blocker)
-            raise WaggleError("environment", message, f"{blocker.next_step}{override}")
+            raise WaggleError(
+                "environment", message, f"{hidden}\n{blocker.next_step}{override}".lstrip()
+            )
         has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
         if blocker:
             warnings.append(f"{blocker.message}. {blocker.next_step}")
@@ -119,11 +125,13 @@ async def _install_locked_dependencies(
     try:
         await suite_runner.environments.prepare(commit)
     except SetupError as error:
+        hidden = describe_hidden_dependencies(suite_runner.environments.base_env.sandbox, commit)
         raise WaggleError(
             "failed",
             f"{_describe_fatal_blocker(test_run, blocker)}\n"
             f"waggle then tried to install the locked dependencies, but {error.message}",
-            f"{blocker.next_step}\nIf the tests need that install: {error.next_step}",
+            f"{hidden}\n{blocker.next_step}\n"
+            f"If the tests need that install: {error.next_step}".lstrip(),
         ) from error
 
 

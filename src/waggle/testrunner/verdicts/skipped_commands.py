@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes.mixed_trees import TreeMixer
-from waggle.testrunner.suites.suite_run import SuiteRun, build_suite_run
+from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.globs import filter_protected_paths
 from waggle.worktree import commits
@@ -48,7 +48,7 @@ def _has_unlisted_failure(suite: SuiteRunner, on_base: SuiteRun, command: str) -
     """Return whether `command` has a failure that may be the task, or may hold every change."""
     if on_base.setup_error:
         return True
-    failing = build_suite_run({command: on_base.commands[command]}).failing
+    failing = on_base.select_command(command).failing
     return not all(map(suite.settings.excuses.is_listed, failing))
 
 
