@@ -125,14 +125,19 @@ def _localize_step(project: Project, step: CiStep) -> CiStep:
 def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> str:
     """Return why `step` would not be safe, or not the same, as a test command; or else ""."""
     command = step_matching.format_step(step)
-    if len(command) > COMMAND_CHARS_MAX or not "".join(command.split()).isprintable():
+    if (
+        len(command) > COMMAND_CHARS_MAX
+        or not re.sub(r"[\n\t]", "", command + step.script).isprintable()
+    ):
         return "it is not a short, printable command"
     if step.is_conditional:
         return "CI may not require it of every change, or on this system"
+    if reason := _find_unknown_command(project, step):
+        return reason
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
         extra = ", ".join(sorted(settings.env.keys() - step.variables.keys()))
         return f"[env] sets {extra}, which this step does not; `env -u NAME COMMAND` unsets one"
-    return _find_unknown_command(project, step)
+    return ""
 
 
 def _find_unknown_command(project: Project, step: CiStep) -> str:
