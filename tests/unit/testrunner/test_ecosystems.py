@@ -9,8 +9,8 @@ import pytest
 
 import waggle.testrunner
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems.inspection.makefiles import read_rules, strip_unreachable_rules
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.ecosystems.readers.makefiles import read_rules, strip_unreachable_rules
 
 PACKAGE_DIR = Path(waggle.testrunner.__file__).parent
 TOOLS = (

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.testrunner.ecosystems.inspection.shell import SCRIPT_CHARS_MAX, parse_script
+from waggle.testrunner.ecosystems.readers.shell import SCRIPT_CHARS_MAX, parse_script
 
 
 @pytest.mark.parametrize(

@@ -17,8 +17,8 @@ from msgspec import Struct
 from waggle.testrunner.changes import path_classifier, script_deps
 from waggle.testrunner.changes.file_tree import FileTree
 from waggle.testrunner.changes.relative_paths import PATH_WORD, prepend_cd
-from waggle.testrunner.ecosystems.inspection import makefiles, package_scripts
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.readers import makefiles, package_scripts
 
 ROUNDS_MAX = 8
 """Maximum number of tracing rounds. Each round follows the command lines found by the previous one.

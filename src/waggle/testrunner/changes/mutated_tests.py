@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import ExpectedValue
-from waggle.testrunner.ecosystems.inspection.shell import (
+from waggle.testrunner.ecosystems.readers.shell import (
     join_path,
     parse_script,
 )

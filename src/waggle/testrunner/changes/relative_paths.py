@@ -10,7 +10,7 @@ import re
 import shlex
 
 from waggle.testrunner.ecosystems import MARKERS, TOOLS
-from waggle.testrunner.ecosystems.inspection.shell import (
+from waggle.testrunner.ecosystems.readers.shell import (
     SimpleCommand,
     parse_script,
 )

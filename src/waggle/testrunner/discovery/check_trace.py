@@ -16,8 +16,8 @@ from msgspec import Struct, structs
 
 from waggle.testrunner.ecosystems.check_tools import CheckTool
 from waggle.testrunner.ecosystems.inspection import checks, tasks
-from waggle.testrunner.ecosystems.inspection.shell import join_path, parse_script
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.shell import join_path, parse_script
 from waggle.utils.text import sanitize_line
 
 DEPTH_MAX = 8

@@ -19,11 +19,11 @@ from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck,
 from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
 from waggle.testrunner.ecosystems.inspection import checks
-from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
-from waggle.testrunner.ecosystems.inspection.shell import SimpleCommand, join_path, parse_script
 from waggle.testrunner.ecosystems.node.detect import detect_package_manager
 from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
+from waggle.testrunner.ecosystems.readers.shell import SimpleCommand, join_path, parse_script
 from waggle.utils.text import sanitize_line
 
 COMMAND_CHARS_MAX = 500

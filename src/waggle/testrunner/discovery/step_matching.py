@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from waggle.testrunner.changes.relative_paths import prepend_cd
 from waggle.testrunner.discovery.ci_workflows import CiStep
-from waggle.testrunner.ecosystems.inspection.shell import SimpleCommand, join_path, parse_script
+from waggle.testrunner.ecosystems.readers.shell import SimpleCommand, join_path, parse_script
 
 _NO_CHECK_ACTION = re.compile(
     r"(?i)actions/(?:checkout|cache(?:/\w+)?|setup-\w+|(?:up|down)load-(?:pages-)?artifact)"

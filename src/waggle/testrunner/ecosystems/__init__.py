@@ -5,6 +5,7 @@ check_tools       the types with which an ecosystem declares its runners and lin
 project_files     bounded reads of an untrusted project's files
 reporter_env      the environment in which test runners report their results
 servers           how settings and container images name databases and other servers
+readers/          read shell commands, makefiles and package scripts
 inspection/       static analysis of a change: comments, assertions, runner settings
 packages/         dependency files, and the commands that install what they list
 calls, literals, expected_values, manifests    parsing that several ecosystems share

@@ -16,11 +16,11 @@ from msgspec import Struct
 
 from waggle.testrunner.ecosystems.calls import Language
 from waggle.testrunner.ecosystems.check_tools import CheckTool
-from waggle.testrunner.ecosystems.inspection.shell import (
-    parse_script,
-)
 from waggle.testrunner.ecosystems.manifests import ManifestMerger
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.shell import (
+    parse_script,
+)
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 TEST_OPTION_HINT = "Specify the project's test command with --test CMD."

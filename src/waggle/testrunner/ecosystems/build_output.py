@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import shlex
 
-from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.node.detect import build_install_command
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 
 COMPILED_SUFFIXES = (".o", ".a", ".so", ".dylib", ".rlib", ".class", ".jar", ".node", ".wasm")
 _DEPENDENCY_DIRS = frozenset(

@@ -19,8 +19,8 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
 )
 from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
-from waggle.testrunner.ecosystems.inspection.makefiles import MAKEFILES, read_rules
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.makefiles import MAKEFILES, read_rules
 
 _TESTS_OFF = re.compile(
     r"(?i)option\s*\(\s*(\w*(?:build|enable|with)_(?:unit_?)?test(?:s|ing))\s+\"[^\"]*\"\s+off\b"

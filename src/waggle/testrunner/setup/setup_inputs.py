@@ -17,14 +17,14 @@ from msgspec import Struct
 
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
-from waggle.testrunner.ecosystems.inspection.shell import (
+from waggle.testrunner.ecosystems.packages import installers, scripts
+from waggle.testrunner.ecosystems.packages.formats import find_format
+from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.readers.shell import (
     SCRIPT_CHARS_MAX,
     SUBSTITUTION,
     parse_script,
 )
-from waggle.testrunner.ecosystems.packages import installers, scripts
-from waggle.testrunner.ecosystems.packages.formats import find_format
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
 from waggle.worktree.commits import LINK, SUBMODULE
 
 STEPS_MAX = 2000

@@ -18,7 +18,6 @@ from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems.inspection.shell import SCRIPT_CHARS_MAX
 from waggle.testrunner.ecosystems.packages.formats import (
     FILE_BYTES_MAX,
     Dependencies,
@@ -28,6 +27,7 @@ from waggle.testrunner.ecosystems.packages.formats import (
 from waggle.testrunner.ecosystems.packages.installers import LockedInstall, find_locked_installs
 from waggle.testrunner.ecosystems.packages.versions import is_in_range, list_changed_ranges
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.shell import SCRIPT_CHARS_MAX
 from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 from waggle.utils.files import read_file
 

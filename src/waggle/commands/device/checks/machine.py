@@ -18,7 +18,7 @@ from waggle.commands.device.checks.findings import (
 )
 from waggle.commands.device.store_setup import UNSAFE_FILESYSTEMS, get_filesystem_type
 from waggle.git.subprocess_git import Git
-from waggle.testrunner.ecosystems.inspection.shell import parse_script
+from waggle.testrunner.ecosystems.readers.shell import parse_script
 from waggle.utils.text import format_truncated_list
 
 DISK_BYTES_LOW = 512 * 1024 * 1024

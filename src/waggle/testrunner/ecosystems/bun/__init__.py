@@ -14,8 +14,8 @@ from waggle.testrunner.ecosystems.base import (
     format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.check_tools import RunnerTool
-from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
+from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 _TEST_FILE = re.compile(r"[._](?:test|spec)\.[cm]?[jt]sx?$")

@@ -13,6 +13,4 @@ settings            parses and compares those files
 runners             which test command a test file belongs to
 checks              which test runner, type checker or linter a command line runs
 tasks               the commands behind package scripts, make targets and script files
-shell               splits a shell script into simple commands
-makefiles, package_scripts    read those files, and find what a command can reach in them
 """

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Collection
 
 from waggle.testrunner.ecosystems.inspection.checks import LINTERS, TEST_RUNNERS, identify_tool
-from waggle.testrunner.ecosystems.inspection.shell import (
+from waggle.testrunner.ecosystems.readers.shell import (
     parse_script,
 )
 

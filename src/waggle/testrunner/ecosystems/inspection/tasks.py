@@ -11,20 +11,20 @@ from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.inspection.makefiles import (
+from waggle.testrunner.ecosystems.node.detect import list_workspace_members
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.makefiles import (
     MAKEFILES,
     find_default_goal,
     read_rules,
 )
-from waggle.testrunner.ecosystems.inspection.package_scripts import (
+from waggle.testrunner.ecosystems.readers.package_scripts import (
     WORKSPACES,
     list_named_scripts,
     list_script_commands,
     read_scripts,
 )
-from waggle.testrunner.ecosystems.inspection.shell import parse_script
-from waggle.testrunner.ecosystems.node.detect import list_workspace_members
-from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers.shell import parse_script
 
 _RUNS_MANY = re.compile(r"(?<![\w-])(?:turbo|nx|lerna|run-[sp]|npm-run-all2?|concurrently) (.*)")
 _RUNS_ONE = re.compile(

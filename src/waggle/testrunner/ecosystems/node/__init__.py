@@ -29,12 +29,12 @@ from waggle.testrunner.ecosystems.expected_values import (
     STRING_PATTERN,
     make_line_based_finder,
 )
-from waggle.testrunner.ecosystems.inspection import package_scripts
 from waggle.testrunner.ecosystems.manifests import encode_merged, merge_dependencies, require_table
 from waggle.testrunner.ecosystems.node import detect
 from waggle.testrunner.ecosystems.node.inputs import JAVASCRIPT
 from waggle.testrunner.ecosystems.node.tools import TOOLS
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.readers import package_scripts
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 _CANDIDATE_KEYS = frozenset(

@@ -9,9 +9,9 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
-from waggle.testrunner.ecosystems.inspection.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
+from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 from waggle.utils.parsing import get_nested, get_table
 
 _MANAGER_BY_LOCK_FILE = {

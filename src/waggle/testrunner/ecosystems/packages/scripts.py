@@ -7,19 +7,19 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterator, Sequence
 
-from waggle.testrunner.ecosystems.inspection.makefiles import (
+from waggle.testrunner.ecosystems.packages.installers import NODE_INSTALL
+from waggle.testrunner.ecosystems.readers.makefiles import (
     MAKEFILES,
     find_default_goal,
     read_rules,
 )
-from waggle.testrunner.ecosystems.inspection.package_scripts import (
+from waggle.testrunner.ecosystems.readers.package_scripts import (
     list_script_commands,
     read_scripts,
 )
-from waggle.testrunner.ecosystems.inspection.shell import (
+from waggle.testrunner.ecosystems.readers.shell import (
     join_path,
 )
-from waggle.testrunner.ecosystems.packages.installers import NODE_INSTALL
 
 _INSTALL_HOOKS = ("preinstall", "install", "postinstall", "prepublish", "prepare")
 _Read = Callable[[str], str]
