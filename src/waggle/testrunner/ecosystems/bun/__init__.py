@@ -77,7 +77,6 @@ class _Bun(Ecosystem):
         )
 
     find_fallback_test_command = find_test_command
-    setup_command = ("bun install", markers)
     output_patterns = OutputPatterns(
         passed=r"^ +[1-9]\d* pass$",
         unloaded=r"^# Unhandled error between tests",
