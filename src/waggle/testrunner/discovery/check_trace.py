@@ -58,7 +58,7 @@ def split_script(script: str, directory: str = "") -> Iterator[Step]:
     earlier = ""
     for command in parse_script(script[:SCRIPT_CHARS_MAX], directory).commands:
         # A pipeline, or a command with its fallback, is one step.
-        text = earlier + " ".join(command.text.replace("\\\n", " ").split())
+        text = earlier + re.sub(r"(?:\\\n|[ \t])+", " ", command.text)
         earlier = f"{text} {command.operator} " if command.operator.startswith("|") else ""
         if text and not earlier and not text.startswith(("cd ", "pushd ")):
             yield Step(command.directory, text[:STEP_CHARS_MAX])

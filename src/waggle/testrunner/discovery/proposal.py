@@ -18,11 +18,9 @@ from waggle.testrunner.discovery.check_trace import CheckTracer, mark_as_checks
 from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck, classify_steps
 from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
-from waggle.testrunner.ecosystems.inspection import checks
-from waggle.testrunner.ecosystems.node.detect import detect_package_manager
+from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.readers.shell import SimpleCommand, join_path, parse_script
 from waggle.utils.text import sanitize_line
 
@@ -39,7 +37,6 @@ _UTILITY = re.compile(
     r"(?: |$)"
 )
 _INTERPRETER = re.compile(r"^(?:python|coverage run(?: -m)?|(?:pnpm|yarn) exec) ")
-_CHECK_SCRIPT = re.compile(r"lint|check|type-?check|types|test:(?:unit|integration|e2e|types)")
 
 
 class Proposal(Struct, frozen=True, kw_only=True):
@@ -56,7 +53,9 @@ def propose_tests(
     """Return the steps of CI and the untested `packages`, and `settings` extended to run them."""
     found = [(check, "") for check in classify_steps(read_jobs(project), settings)]
     if not found:
-        packages = [*packages, *_list_check_scripts(project)]
+        for script in tasks.list_check_scripts(project):  # they stand in for CI
+            declared = PackageTests(directory="", command=script, reason="", is_run=False)
+            packages = [*packages, declared]
     results = []
     for check, install in (*_list_untested_packages(project, packages, settings), *found):
         step = check.step
@@ -83,14 +82,6 @@ def _extend_setup(setup: str | None, install: str) -> str | None:
     if setup and install:
         return f"({setup}) && ({install})"
     return install or setup
-
-
-def _list_check_scripts(project: Project) -> Iterator[PackageTests]:
-    """Yield the usual checks in package.json, which stand in for CI if there is none."""
-    for name in read_scripts(project.read_text("package.json")):
-        if _CHECK_SCRIPT.fullmatch(name):
-            command = f"{detect_package_manager(project)[0]} run {name}"
-            yield PackageTests(directory="", command=command, reason="", is_run=False)
 
 
 def _list_untested_packages(

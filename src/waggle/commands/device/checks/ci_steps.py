@@ -14,6 +14,8 @@ _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
 directory and variables. Write a whole script as `cd DIR && NAME=value bash -e -c 'SCRIPT'`.
 `waggle init --write` adds those without a remark in parentheses.
+No command matches an action, an unread file, or a step with a value that only CI knows:
+add an equivalent command if there is one, and skip the step with that reason.
 To leave one out, add `"KEY" = "the reason"` below `[skipped]`, with the key in quotes above.
 A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a file."""
 

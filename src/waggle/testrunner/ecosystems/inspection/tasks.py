@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.node.detect import list_workspace_members
+from waggle.testrunner.ecosystems.node.detect import detect_package_manager, list_workspace_members
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.makefiles import (
     MAKEFILES,
@@ -33,6 +33,7 @@ _RUNS_ONE = re.compile(
 _DIRECTORY = re.compile(r"(?<!\S)(?:-C|--(?:prefix|cwd|dir|directory))[= ]*(\S+)")
 _FILTER = re.compile(r"(?<!\S)(?:-F|-w|--filter|(?:--)?workspace)[= ]['\"]?(?!run\b)([^\s'\"]+)")
 _NO_SCRIPT = re.compile(r"\W.*|run\S*|workspaces|foreach")
+_CHECK_SCRIPT = re.compile(r"lint|check|type-?check|types|test:(?:unit|integration|e2e|types)")
 _SCRIPT_FILE = re.compile(
     r"(?:(?:ba)?sh(?: -\w+)* |python |node |tsx |(?=[\w.-]+/))"
     r"(?!\S*(?:mvnw|gradlew|node_modules))([\w./-]+)"
@@ -60,6 +61,13 @@ def expand_tasks(project: Project, command: str) -> list[ScriptTask]:
         is_shell = match[1].endswith(".sh") or re.match(r"#!.*sh\b", text)
         return [ScriptTask(match[1].rpartition("/")[2], text if is_shell else "")]
     return []
+
+
+def list_check_scripts(project: Project) -> Iterator[str]:
+    """Yield the command of each script in package.json that has the usual name of a check."""
+    for name in read_scripts(project.read_text("package.json")):
+        if _CHECK_SCRIPT.fullmatch(name):
+            yield f"{detect_package_manager(project)[0]} run {name}"
 
 
 def _expand_scripts(project: Project, command: str, match: re.Match[str]) -> Iterator[ScriptTask]:
