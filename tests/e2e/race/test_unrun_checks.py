@@ -16,7 +16,9 @@ def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
     workspace.commit({".github/workflows/ci.yml": workflow, "scripts/lint.sh": LINT})
     proposal = workspace.json("init")["proposal"]
     assert len(proposal["untranslated"]) == 2
-    assert '"ci.yml/tests/someone/scan"' in workspace.waggle("doctor", "--quick").out
+    listing = workspace.waggle("doctor", "--quick").out
+    assert '"ci.yml/tests/someone/scan"' in listing
+    assert "also skip its key" in listing
     events = workspace.race("--agent", workspace.write_fixer()).events
     assert json.dumps(events).count("does not run 2 steps") == 1
 
