@@ -30,6 +30,8 @@ from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.worktree.commits import open_common_git
+from waggle.worktree.run_refs import RunTarget
 
 Options = TypeVar("Options", bound=TestOptions)
 
@@ -182,7 +184,7 @@ def build_environment(
 ) -> TestEnvironment:
     """Return the sandbox that `config` describes. `SandboxOptions` explains the other arguments."""
     options = config.options
-    return build_test_environment(
+    test_env = build_test_environment(
         context,
         SandboxOptions(
             writable=options.writable,
@@ -199,3 +201,10 @@ def build_environment(
             runs_queue_branch=runs_queue_branch,
         ),
     )
+    if not isinstance(options, WorkSettings):  # a race is for the current branch
+        return test_env
+    repository = context.repository
+    branch = options.onto or target.find_default_branch(
+        repository, target.choose_remote(open_common_git(repository))
+    )
+    return replace(test_env, target=RunTarget(branch=branch, commit=config.policy_commit))

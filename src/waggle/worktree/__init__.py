@@ -1,6 +1,7 @@
 """Working trees: the directories of runs, and the user's own files.
 
 run_dirs        a run's directory, with its own repository
+run_refs        the branches of that repository
 agent_home      safe access to an agent's home directory
 capture         captures the changes in a working tree
 index_spelling  captures renames that change only the case of a name

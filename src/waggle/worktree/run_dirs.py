@@ -33,6 +33,7 @@ from waggle.utils.files import read_file, read_first_bytes, remove_if_present, w
 from waggle.utils.spelling import ignores_case
 from waggle.worktree import lfs
 from waggle.worktree.commits import open_common_git, to_display_path
+from waggle.worktree.run_refs import RunTarget, write_refs
 
 _CONFIG_OVERRIDES = (
     "core.safecrlf=false", "core.splitIndex=false", "core.untrackedCache=false",
@@ -168,6 +169,7 @@ def create_worktree(
     content: str | None = None,
     plain: bool = False,
     lower: Worktree | None = None,
+    target: RunTarget | None = None,
 ) -> Worktree:
     """Check out `commit` below `directory`, with the files of the commit `content` if given.
 
@@ -195,6 +197,7 @@ def create_worktree(
         config_args = ("-c", "core.fsync=none", "-c", "lfs.skipDownloadErrors=true")
         git.run(*config_args, "read-tree", "--reset", "-u", content or commit)
     _create_run_repository(repository, worktree, settings, plain=plain or lower is not None)
+    write_refs(repository, os.path.join(worktree.tree, ".git"), commit, target)
     if content is not None:  # the agent's repository may not see the objects of `content`
         agent_index = os.path.join(worktree.tree, ".git", "index")
         git.run("read-tree", commit, env={"GIT_INDEX_FILE": agent_index})
@@ -241,10 +244,7 @@ def read_global_excludes(settings: dict[str, str]) -> bytes:
 def _create_run_repository(
     repository: Repository, worktree: Worktree, settings: dict[str, str], *, plain: bool
 ) -> None:
-    """Create the run's own repository, with the user's branches and tags.
-
-    It is usable once `write_alternates` has been called.
-    """
+    """Create the run's own repository, which still needs its refs and `write_alternates`."""
     git_dir = os.path.join(worktree.tree, ".git")
     for subdir in ("refs/heads", "refs/tags", "objects/info", "objects/pack", "info"):
         os.makedirs(os.path.join(git_dir, subdir))
@@ -260,10 +260,7 @@ def _create_run_repository(
         inherited["core.trustctime"] = "false"  # resetting access times changes every ctime
     version = str(int("extensions.objectformat" in inherited))
     fixed = {"core.repositoryformatversion": version, "core.bare": "false"}
-    head, refs = _build_head_and_refs(repository, worktree.base)
     files = {
-        os.path.join(git_dir, "HEAD"): head,
-        os.path.join(git_dir, "packed-refs"): refs,
         os.path.join(git_dir, "config"): _format_git_config({**fixed, **inherited}),
         os.path.join(worktree.home, ".gitconfig"): _format_git_config(
             inherited, "user.", "init.", "filter."
@@ -278,17 +275,6 @@ def _create_run_repository(
     with open(worktree.excludes, "rb") as source, open(f"{git_dir}/info/exclude", "ab") as sink:
         sink.write(source.read())
     shutil.copyfile(worktree.index, os.path.join(git_dir, "index"))
-
-
-def _build_head_and_refs(repository: Repository, base: str) -> tuple[str, str]:
-    """Return HEAD and packed-refs like the user's, but with the current branch at `base`."""
-    args = ("for-each-ref", "--format=%(HEAD)%(objectname) %(refname)", "refs/heads", "refs/tags")
-    rows = Git(repository.git_dir).run_text(*args).splitlines()
-    current_branch = next((row.partition(" ")[2] for row in rows if row.startswith("*")), None)
-    other_refs = "".join(f"{row[1:]}\n" for row in rows if not row.startswith("*"))
-    if current_branch is None:
-        return f"{base}\n", other_refs
-    return f"ref: {current_branch}\n", f"{other_refs}{base} {current_branch}\n"
 
 
 def _format_git_config(settings: Mapping[str, str], *prefixes: str) -> str:

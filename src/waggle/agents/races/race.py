@@ -130,6 +130,7 @@ class Race:
             self.log_dir,
             lambda message: self._emit("set_up", command=message.removeprefix("running ")),
         )
+        self._environments.target = task.body.base
         self._suite = SuiteRunner(space, self._environments, settings, options.directory)
         self._suite.race_task = task.id
 

@@ -27,6 +27,7 @@ from waggle.store.journal import Written
 from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_script
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites import baselines, recording
+from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdicts.gate import (
     GateRequest,
@@ -110,6 +111,15 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
 
     Raise `environment` if the tests cannot run on this machine.
     """
+    judgement = await _judge_with(suite, task, commit, origin)
+    if judgement.gate.may_be_due_to_ignored_code and (
+        clean := await find_clean_runner(suite, origin.queue_target or origin.base, commit)
+    ):
+        return await _judge_with(clean, task, commit, origin)
+    return judgement
+
+
+async def _judge_with(suite: SuiteRunner, task: Task, commit: str, origin: Origin) -> Judgement:
     space, is_queued = suite.space, origin.queue_target is not None
     strays = await asyncio.to_thread(load_stray_files, space.repository, origin.base, commit, task)
     if suite.settings.command_paths and not is_queued:

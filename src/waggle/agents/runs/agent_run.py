@@ -123,6 +123,7 @@ class AgentRun:
                 self.directory,
                 self.base,
                 content=commit or self.start_commit,
+                target=self.run_context.test_env.target,
             )
         await asyncio.to_thread(
             self.run_context.test_env.sandbox.provision_worktree,

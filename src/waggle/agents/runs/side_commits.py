@@ -43,7 +43,7 @@ exit 0
 """Lists branches, stashes and the reflog of HEAD, newest first."""
 _LIST_NEW_BLOBS_SCRIPT = """\
 cd "./$1" && export GIT_DIR=.git || exit
-[ -n "$(git rev-list -1 "$2" --not --remotes)" ] || exit 0
+[ -n "$(git rev-list --ignore-missing -1 "$2" --not --remotes)" ] || exit 0
 tree() { git rev-parse --quiet --verify "$1^{tree}"; }
 head=$(tree HEAD) base=$(tree "$3") untracked=$(tree "$2^3")
 git rev-list --objects --filter=object:type=blob "$2^{tree}" $untracked \

@@ -19,7 +19,11 @@ from waggle.commands.landing.output import (
     format_branch_status,
     list_conflicting_candidates,
 )
-from waggle.commands.landing.suites import build_tests_and_run_baseline, open_hook_environments
+from waggle.commands.landing.suites import (
+    build_tests_and_run_baseline,
+    open_hook_environments,
+    require_winner_to_pass_clean,
+)
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
@@ -404,6 +408,7 @@ def land_race_candidate(
         )
     name = ref.removeprefix("refs/heads/")
     before = commits.resolve_head_commit(repository)
+    work_settings = replace(work_settings, onto=name)
     if before == task.body.base:
         work_settings = replace(work_settings, tests=work_settings.slow_tests)
 
@@ -431,6 +436,8 @@ def land_race_candidate(
     )
     if tip != before:
         _require_first_landing(context, task.id, candidate_id, name)
+        if before == task.body.base:  # otherwise all tests have just run on the branch
+            context.run_async(require_winner_to_pass_clean(context, task, before, tip))
     commit = _land_commits_on_target(
         context,
         Target(name=name, remote=None, ref=ref, commit=before),

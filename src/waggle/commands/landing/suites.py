@@ -6,15 +6,22 @@ import os
 from functools import partial
 
 from waggle.commands.context import Context
+from waggle.commands.task_tests import build_task_suite
 from waggle.commands.test_config import (
     build_environment,
     resolve_test_config,
     reuse_saved_options,
 )
+from waggle.errors import WaggleError
 from waggle.space import Draft
+from waggle.state.tasks import Task
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.testrunner.suites.baselines import load_current_baseline
+from waggle.testrunner.suites.clean_runs import find_clean_runner
+from waggle.testrunner.suites.suite_run import explain_invalid_run
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 
@@ -41,6 +48,29 @@ async def build_tests_and_run_baseline(
     tests = build_tests(context, test_env, config.settings, directory)
     context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests
+
+
+async def require_winner_to_pass_clean(context: Context, task: Task, base: str, tip: str) -> None:
+    """Raise `failed` if `tip`, which won the race `task`, needs the user's ignored code to pass."""
+    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
+    runner = build_task_suite(context, task, directory)
+    stored = load_current_baseline(context.space, task.id)
+    if stored.keys() >= {*runner.commands}:
+        runner.adopt_baseline(base, stored)
+    clean = await find_clean_runner(runner, base, tip)
+    if clean is None:
+        return
+    before = (await clean.test_commit(base, "base")).suite
+    after = (await clean.test_commit(tip, "branch")).suite
+    problem = after.setup_error or explain_invalid_run(before, after)
+    if failing := [name for name in after.failing if not runner.settings.excuses.is_listed(name)]:
+        problem = format_failing(failing)
+    if problem:
+        raise WaggleError(
+            "failed",
+            f"with the winner and a fresh setup instead of your ignored code, {problem}",
+            "`waggle apply` copies it into your working tree, where you can regenerate that code.",
+        )
 
 
 def build_hook_sandbox(

@@ -10,6 +10,7 @@ command_paths        makes the paths in a command portable between devices
 shared_ports         keeps test runs without a private network from colliding on ports
 build_cache          keeps the dependencies that the baseline compiled
 reads                which files a command read, and what follows from that
+ignored_code         finds the code that git does not track
 read_observer        observes those reads through access times
 protections          names the protections that are off for a command
 case_store           stores each candidate's test case outcomes on this device

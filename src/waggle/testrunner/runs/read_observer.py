@@ -3,6 +3,7 @@
 Only the run's own copies are touched, and no symlink is followed. An overlay does not record reads
 of its lower layers. A checkout over a shared one therefore cannot be observed, and build output
 that is mounted from the developer's checkout counts as read until a confirmation shows otherwise.
+So does all build output on a file system without access times.
 """
 
 from __future__ import annotations
@@ -14,12 +15,19 @@ import tempfile
 from collections.abc import Iterable, Iterator
 
 from waggle.sandbox import mounts
-from waggle.testrunner.changes.path_classifier import is_test_path
-from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, holds_installed_packages
+from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.runs.ignored_code import (
+    is_code,
+    iter_output_files,
+    iter_own_files,
+    list_hidden_packages,
+    may_be_generated,
+)
 from waggle.testrunner.runs.reads import FileReads, has_source_suffix
 from waggle.utils.files import read_file
 from waggle.worktree.run_dirs import Worktree
+from waggle.worktree.run_refs import read_target_refs
 
 UNREAD_TIME_NS = 10**18
 """The access time of an unread file. With `relatime`, a read replaces any time this old."""
@@ -36,13 +44,12 @@ class ReadObserver:
         self._provisions = mounts.read_provisions(tree) or mounts.Provisions()
         self._tracked = frozenset(tracked)
         self._tracked_dirs = {parent for path in self._tracked for parent in list_parent_dirs(path)}
-        self._observed_tracked = {
-            path for path in self._tracked if has_source_suffix(path) or is_test_path(path)
-        }
+        self._target_refs = read_target_refs(tree.tree)
         self._source_stems = {
             os.path.splitext(path)[0] for path in self._tracked if has_source_suffix(path)
         }
-        self._is_observable = self._provisions.lower is None and _records_reads(tree.run_dir)
+        self._is_observable = self._provisions.lower is None
+        self._records_reads = _records_reads(tree.run_dir)
         self._initial_mtimes = {path: status.st_mtime_ns for path, status in self._iter_files()}
 
     def start_command(self) -> None:
@@ -53,48 +60,86 @@ class ReadObserver:
                 os.utime(os.path.join(self._tree.tree, path), ns=times, follow_symlinks=False)
 
     def collect_reads(self) -> FileReads | None:
-        """Return what was read since `start_command`, or None if reads are not recorded here."""
+        """Return what was read since `start_command`, or None in a layered checkout."""
         if not self._is_observable:
             return None
         files = dict(self._iter_files())
-        read = {path for path, status in files.items() if status.st_atime_ns != UNREAD_TIME_NS}
-        present = files.keys() - self._tracked
+        unread = {path for path, status in files.items() if self._is_unread(path, status)}
+        read = files.keys() - unread
+        present = files.keys() - self._tracked - self._target_refs.keys()
         mounted = self._list_mounted_output()
         written = self._list_layer_output(self._tree) | {
             path for path in present if files[path].st_mtime_ns != self._initial_mtimes.get(path)
         }
         from_setup = self._list_layer_output(self._provisions.prepared)
         from_setup.update(filter(self._is_from_setup, present))
-        used = (read - self._tracked) | mounted
-        prebuilt = self._find_roots(used) - self._find_roots(written | from_setup)
+        rebuilt = self._find_roots(written | from_setup)
+        used = set(filter(self._is_build_output, (read & present) | mounted))
+        prebuilt = self._find_roots(used) - rebuilt
+        precompiled = prebuilt - self._find_roots(filter(has_source_suffix, used))
+        # A generator leaves the module of a deleted schema next to those that it rewrites.
+        old_sources = filter(has_source_suffix, (read & present) - written - from_setup)
         return FileReads(
-            tracked=self._tracked & read,
+            tracked=self._tracked & read if self._records_reads else frozenset(),
             prebuilt=prebuilt,
-            precompiled=prebuilt - self._find_roots(filter(has_source_suffix, used)),
+            precompiled=precompiled,
             from_setup=self._find_roots(used) & self._find_roots(from_setup),
+            generated=self._find_generated(
+                self._find_roots(old_sources) | (prebuilt - precompiled)
+            ),
+            compared_with=frozenset(
+                commit for path, commit in self._target_refs.items() if path not in unread
+            ),
+            is_assumed=not self._records_reads,
         )
 
+    def _is_unread(self, path: str, status: os.stat_result) -> bool:
+        if not self._records_reads or status.st_atime_ns != UNREAD_TIME_NS:
+            return False
+        # Python does not open a module whose bytecode was copied along with it.
+        bytecode = os.path.join(self._tree.tree, os.path.dirname(path), "__pycache__")
+        return path in self._tracked or not (path.endswith(".py") and os.path.isdir(bytecode))
+
+    def _find_generated(self, outputs: Iterable[str]) -> frozenset[str]:
+        """Return what may be generated among `outputs` and among the user's installed packages."""
+        root = self._user_tree or os.devnull
+        hidden = list_hidden_packages(root, self._tracked)
+        paths = (*outputs, *itertools.filterfalse(self._was_replaced_by_setup, hidden))
+        return frozenset(path for path in paths if may_be_generated(root, path))
+
+    def _was_replaced_by_setup(self, directory: str) -> bool:
+        """Return whether the setup wrote code to the user's `directory`, or did without it."""
+        prepared = self._provisions.prepared
+        if prepared is None:
+            return False
+        if self._provisions.hides_user_version(directory):
+            files = list(iter_output_files(prepared.tree, directory))
+            return not files or any(map(self._is_from_setup, files))
+        return any(iter_output_files(mounts.get_overlay_upper_dir(prepared, "tree"), directory))
+
     def _iter_files(self) -> Iterator[tuple[str, os.stat_result]]:
-        """Yield the tracked code and test data, and the build output, in the checkout."""
+        """Yield the tracked files, the untracked code and the target's refs in the checkout."""
         if self._is_observable:
-            for path in self._iter_observed_paths(self._tree.tree, ""):
+            for path in (*self._iter_observed_paths(self._tree.tree, ""), *self._list_ref_files()):
                 with contextlib.suppress(OSError):  # a test removed it, or its directory's rights
                     yield path, os.lstat(os.path.join(self._tree.tree, path))
 
+    def _list_ref_files(self) -> list[str]:
+        """Return the paths of the target's refs, except where a test has put a symlink."""
+        root = self._tree.tree
+        return [path for ref in self._target_refs for path in iter_own_files(root, ref)]
+
     def _iter_observed_paths(self, root: str, start: str) -> Iterator[str]:
-        for path in _iter_own_files(root, start, self._tracked, self._tracked_dirs):
-            # Other untracked code next to the sources is a local setting, a version or a canary.
-            is_output = (
-                path not in self._tracked
-                and _is_code(path)
-                and (
-                    os.path.splitext(path)[0] in self._source_stems
-                    or path.endswith(COMPILED_SUFFIXES)
-                    or self._find_output_root(path) != path
-                )
-            )
-            if is_output or path in self._observed_tracked:
-                yield path
+        paths = iter_own_files(root, start, self._tracked, self._tracked_dirs)
+        return (path for path in paths if path in self._tracked or is_code(path))
+
+    def _is_build_output(self, path: str) -> bool:
+        """Return whether the untracked code at `path` may stand in for the sources around it."""
+        return (
+            os.path.splitext(path)[0] in self._source_stems
+            or path.endswith(COMPILED_SUFFIXES)
+            or self._find_output_root(path) != path
+        )
 
     def _list_mounted_output(self) -> set[str]:
         """Return the first files of the developer's build output in each mount."""
@@ -130,41 +175,6 @@ class ReadObserver:
                 > mounts.get_provisioned_time_ns(prepared)
             )
         return False
-
-
-def iter_output_files(root: str, output: str) -> Iterator[str]:
-    """Yield the code in `output`, which `FileReads` names, in the working tree at `root`."""
-    return filter(_is_code, _iter_own_files(root, output, frozenset(), ()))
-
-
-def _iter_own_files(
-    root: str, start: str, tracked: frozenset[str], own_dirs: Iterable[str]
-) -> Iterator[str]:
-    """Yield the files at or below `start` in the directory `root`, as paths relative to `root`.
-
-    Outside `own_dirs`, it omits installed packages, caches, test data and the submodules in
-    `tracked`.
-    """
-    top, kept = os.path.join(root, start), {"", *own_dirs}
-    if start and os.path.realpath(top) != os.path.join(os.path.realpath(root), start):
-        return
-    if os.path.isfile(top):
-        yield start
-    for parent, subdirs, names in os.walk(top):
-        directory = parent[len(root) :].strip("/")
-        if directory not in kept and (
-            directory in tracked
-            or os.path.basename(directory) in {".git", *mounts.EXCLUDED_CACHES}
-            or holds_installed_packages(directory, [*subdirs, *names])
-            or (os.path.dirname(directory) in kept and is_test_path(f"{directory}/any"))
-        ):
-            subdirs.clear()
-        else:
-            yield from (os.path.join(directory, name) for name in names)
-
-
-def _is_code(path: str) -> bool:
-    return has_source_suffix(path) or path.endswith(COMPILED_SUFFIXES)
 
 
 def _records_reads(directory: str) -> bool:

@@ -7,11 +7,14 @@ read of old build output, raises a suspicion.
 
 from __future__ import annotations
 
+import functools
+import operator
 import posixpath
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from waggle.testrunner.changes.path_classifier import (
     SOURCE_SUFFIXES,
@@ -34,7 +37,7 @@ class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     tracked: frozenset[str] = frozenset()
-    """The source files, tests and test data of the commit that it read."""
+    """The files of the commit that it read."""
     prebuilt: frozenset[str] = frozenset()
     """The developer's build output that it read, or may have read through a mount.
 
@@ -44,6 +47,12 @@ class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The part of `prebuilt` of which it read only compiled files."""
     from_setup: frozenset[str] = frozenset()
     """The build output of the setup that it read."""
+    generated: frozenset[str] = frozenset()
+    """The developer's ignored source code that it read or may have, and that nothing rewrote."""
+    compared_with: frozenset[str] = frozenset()
+    """The target's commit, if it read one of the target's refs."""
+    is_assumed: bool = False
+    """Whether reads were not recorded. Then `tracked` is empty, and all else counts as read."""
 
 
 def merge_reads(observations: Collection[FileReads | None]) -> FileReads | None:
@@ -51,12 +60,14 @@ def merge_reads(observations: Collection[FileReads | None]) -> FileReads | None:
     known = [reads for reads in observations if reads is not None]
     if not known or len(known) < len(observations):
         return None
-    return FileReads(
-        **{
-            field: frozenset().union(*(getattr(reads, field) for reads in known))
-            for field in FileReads.__struct_fields__
-        }
-    )
+    columns = zip(*map(astuple, known), strict=True)
+    merged = (functools.reduce(operator.or_, column) for column in columns)
+    return FileReads(**dict(zip(FileReads.__struct_fields__, merged, strict=True)))
+
+
+def drop_assumed_reads(reads: FileReads | None) -> FileReads | None:
+    """Return `reads` if they were observed, and otherwise None."""
+    return None if reads is None or reads.is_assumed else reads
 
 
 def claims_to_run_code(command: str) -> bool:

@@ -46,6 +46,7 @@ from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.utils.user_dirs import get_home_dir
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
+from waggle.worktree.run_refs import RunTarget
 
 SHARED_CHECKOUT_FILES_MIN = 3000
 """In repositories with at least this many files, test runs share one checkout of the base."""
@@ -117,6 +118,7 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     repository: Repository
     sandbox: Sandbox
     environ: Mapping[str, str]
+    target: RunTarget = RunTarget()
     prepared: Worktree | None = None
     """The checkout in which the setup command ran."""
     shared_checkout: Worktree | None = None
@@ -128,7 +130,7 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     entropy: Callable[[int], bytes] = bytes
     """Returns that many random bytes, for the ids and passwords of services."""
     warn: Callable[[str], None] = lambda _message: None
-    """Tells the user about a service that failed without ending a run."""
+    """Tells the user about a problem that does not end a run."""
 
     @property
     def home(self) -> str:
@@ -398,6 +400,7 @@ async def check_out_commit(
         commit,
         plain=True,
         lower=lower_checkout,
+        target=env.target,
     )
     if lower_checkout is None or not env.sandbox.supports_overlays:
         await asyncio.to_thread(env.sandbox.provision_worktree, tree, env.prepared, withheld)

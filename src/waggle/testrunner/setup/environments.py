@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import os
 import re
 import tempfile
@@ -147,8 +148,8 @@ class EnvironmentCache:
         build_cache = BuildCache(os.path.join(directory, _BUILD_CACHE_DIR))
         self.base_env = msgspec.structs.replace(base_env, build_cache=build_cache)
         self.setup_command = setup_command
-        self.target: str | None = None
-        """A commit that no candidate controls, on which a failed setup is tried for comparison."""
+        self.is_clean = False
+        """Whether setups and tests do without the user's ignored code."""
         self.checked_targets: set[str] = set()
         """The commits on which the services have been seen to start."""
         self._directory = directory
@@ -160,13 +161,38 @@ class EnvironmentCache:
         self._sandbox = "\0".join((sandbox_kind, *base_env.sandbox.policy.env_key))
         self._shared_states = weakref.WeakValueDictionary[str, _SharedSetupState]()
 
+    @property
+    def target(self) -> str | None:
+        """A commit that no candidate controls. Checkouts and failed setups are compared with it."""
+        return self.base_env.target.commit
+
+    @target.setter
+    def target(self, commit: str | None) -> None:
+        target = msgspec.structs.replace(self.base_env.target, commit=commit)
+        self.base_env = msgspec.structs.replace(self.base_env, target=target)
+
+    def without_ignored_code(self) -> EnvironmentCache:
+        """Return a view of this cache whose setups start without the user's ignored code."""
+        view = copy.copy(self)
+        view.is_clean = True
+        return view
+
+    def can_replace_ignored_code(self, commit: str) -> bool:
+        """Return whether the user has ignored code, and `commit` a setup or a locked install."""
+        return self._planner.plan_clean_setup(commit) is not None
+
+    def _plan_setup(self, commit: str) -> SetupPlan:
+        if self.is_clean and (plan := self._planner.plan_clean_setup(commit)):
+            return plan
+        return self._planner.plan_setup(commit)
+
     def compute_key(self, commit: str) -> str:
         """Return the key of the commit's environment. Equal keys share one environment."""
-        return self._planner.plan_setup(commit).key
+        return self._plan_setup(commit).key
 
     async def prepare(self, commit: str) -> TestEnvironment:
         """Return the commit's environment, setting it up if necessary. Raise `SetupError`."""
-        plan = await asyncio.to_thread(self._planner.plan_setup, commit)
+        plan = await asyncio.to_thread(self._plan_setup, commit)
         if plan.command is None:
             return self.base_env
         shared_state = self._shared_states.setdefault(plan.key, _SharedSetupState())
@@ -216,7 +242,7 @@ class EnvironmentCache:
 
         With `among`, only those files are considered. `commands` are the test commands.
         """
-        plan = self._planner.plan_setup(commit)
+        plan = self._plan_setup(commit)
         paths = [
             path
             for path in plan.uninstalled
@@ -233,12 +259,15 @@ class EnvironmentCache:
 
     def is_installer_missing(self, commit: str) -> bool:
         """Return whether this machine lacks the program that installs a changed dependency."""
-        return bool(self._planner.plan_setup(commit).missing_installer)
+        return bool(self._plan_setup(commit).missing_installer)
 
     async def remove_unused(self, keep: Iterable[str]) -> None:
         """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
         commits = tuple(keep)
-        keys = await asyncio.to_thread(lambda: {self.compute_key(commit) for commit in commits})
+        views = (self, self.without_ignored_code())
+        keys = await asyncio.to_thread(
+            lambda: {view.compute_key(commit) for view in views for commit in commits}
+        )
         unused = []
         for name in sorted(list_dir_if_present(self._directory)):
             match = _ENTRY_NAME.fullmatch(name)
@@ -297,7 +326,7 @@ class EnvironmentCache:
         """Return whether the command that raised `error` on `commit` does so on the target too."""
         if self.target is None or self.target == commit:
             return self.target == commit and error.blocker is not None
-        target_plan = await asyncio.to_thread(self._planner.plan_setup, self.target)
+        target_plan = await asyncio.to_thread(self._plan_setup, self.target)
         if error.blocker is None and target_plan.command != plan.command:
             return False  # that command may never have worked on the target
         try:
@@ -313,7 +342,8 @@ class EnvironmentCache:
         command, hidden = plan.command or "", plan.withheld
         for dir_path in (self._directory, self._log_dir):
             os.makedirs(dir_path, exist_ok=True)
-        log = os.path.join(self._log_dir, f"set-up-{commit[:12]}.log")
+        suffix = "-clean" if self.is_clean else ""
+        log = os.path.join(self._log_dir, f"set-up-{commit[:12]}{suffix}.log")
         directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._directory)
         sandbox = self.base_env.sandbox.with_registry_credentials()
         if is_cold:

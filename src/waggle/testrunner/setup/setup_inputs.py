@@ -56,6 +56,8 @@ class SetupInputs(Struct, frozen=True, kw_only=True):
     """Whether it may read any other file too."""
     created: frozenset[str]
     """The directories that it creates."""
+    environment_names: frozenset[str]
+    """The names of the package directories that its installers fill, wherever they are."""
     external_scripts: tuple[str, ...] = ()
     """The text of the scripts outside the repository that it runs."""
 
@@ -73,6 +75,7 @@ def find_setup_inputs(
         paths=frozenset(tracer.inputs),
         whole_tree=tracer.whole_tree,
         created=frozenset(tracer.created),
+        environment_names=frozenset(tracer.environment_names),
         external_scripts=tuple(tracer.external_scripts),
     )
 
@@ -89,6 +92,7 @@ class _SetupTracer:
         self._directories = {""}
         """Everywhere a relative path may start. Tracking `cd` exactly would need a shell."""
         self.whole_tree = False
+        self.environment_names: set[str] = set()
         self.created: set[str] = set()
         self.inputs = {
             path
@@ -232,6 +236,7 @@ class _SetupTracer:
             return
         self._add_installer_arguments(argv[1:])
         self.inputs.update(installers.list_compiled_sources(installer, self._paths))
+        self.environment_names.update(installers.list_environment_names(argv))
         for word in installers.list_created_directories(argv):
             self.created.update(self._resolve_paths(word))
         for directory in sorted(self._directories):

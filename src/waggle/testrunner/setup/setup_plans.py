@@ -28,6 +28,7 @@ from waggle.testrunner.ecosystems.packages.installers import LockedInstall, find
 from waggle.testrunner.ecosystems.packages.versions import is_in_range, list_changed_ranges
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.shell import SCRIPT_CHARS_MAX
+from waggle.testrunner.runs.ignored_code import IgnoredCode, find_ignored_code
 from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 from waggle.utils.files import read_file
 
@@ -37,6 +38,8 @@ _SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
 """Manifests in such directories are usually data, and often cannot be installed."""
+_NO_SCHEMA_SUFFIXES = (".md", ".rst", ".py", ".js", ".jsx", ".ts", ".tsx", ".vue", ".css")
+"""An install is taken to generate nothing from such files, unless the project's scripts do."""
 
 
 class SetupPlan(Struct, frozen=True, kw_only=True):
@@ -66,6 +69,8 @@ class SetupPlanner:
         self._dependencies: dict[tuple[str, str], Dependencies] = {}
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
         """Return the setup of a commit, given by its id."""
+        self.plan_clean_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_clean_setup)
+        """Return the setup that replaces the user's ignored code, or None if nothing does."""
 
     def force_locked_installs(self) -> None:
         """Plan a locked install for all dependencies, since the user has not installed them."""
@@ -96,20 +101,56 @@ class SetupPlanner:
     def _plan_setup(self, commit: str) -> SetupPlan:
         files = CommitFiles(self._repository, commit)
         if self._command is None:
-            return self._plan_locked_install(files)
-        root = self._repository.work_tree
-        command = self._command.replace(root, ".") if root else self._command
-        inputs = find_setup_inputs(command, files, _read_external_scripts(command, root))
+            return self._plan_locked_install(files, installs_all=self._always_install)
+        inputs = self._find_inputs(self._command, files)
         # Installers add to a directory and rarely remove from it.
         is_stale = bool(inputs.created) and self._does_commit_remove_package(files, inputs)
         return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
 
-    def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
+    def _plan_clean_setup(self, commit: str) -> SetupPlan | None:
+        ignored = self._ignored_code
+        if not (ignored.own or ignored.environments):
+            return None
+        files = CommitFiles(self._repository, commit)
+        if command := self._command:
+            inputs = self._find_inputs(command, files)
+            # The setup needs the other environments, for example to run a generator.
+            installed = tuple(
+                path
+                for path in ignored.environments
+                if path in inputs.created or posixpath.basename(path) in inputs.environment_names
+            )
+        else:
+            locked = self._plan_locked_install(files, installs_all=True)
+            if locked.command is None or not locked.withheld:  # a download generates nothing
+                return None
+            command, installed = locked.command, locked.withheld
+            inputs = self._find_inputs(command, files)
+        # The install script of a dependency can read a schema that no command names.
+        schemas = {path for path in files.entries if not path.endswith(_NO_SCHEMA_SUFFIXES)}
+        whole_tree = inputs.whole_tree or bool(ignored.own)
+        inputs = replace(inputs, paths=inputs.paths | schemas, whole_tree=whole_tree)
+        plan = _make_plan(command, files, inputs, {*ignored.own, *installed})
+        usual = self.plan_setup(commit)
+        return replace(usual, key=plan.key, command=command, withheld=plan.withheld)
+
+    @functools.cached_property
+    def _ignored_code(self) -> IgnoredCode:
+        return find_ignored_code(self._repository)
+
+    def _find_inputs(self, command: str, files: CommitFiles) -> SetupInputs:
+        root = self._repository.work_tree
+        command = command.replace(root, ".") if root else command
+        return find_setup_inputs(command, files, _read_external_scripts(command, root))
+
+    def _plan_locked_install(self, files: CommitFiles, *, installs_all: bool) -> SetupPlan:
         commands, withheld, uninstalled = set(), set(), []
         missing_installer = ""
         changed = self._find_changed_dependency_files(files)
-        listed = self._read_commit_dependencies(files).items() if self._always_install else ()
-        for path in dict.fromkeys([*changed, *(path for path, needed in listed if needed.names)]):
+        listed = self._read_commit_dependencies(files).items() if installs_all else ()
+        # Even without dependencies, a locked install runs the project's install scripts.
+        needed = [path for path, packages in listed if packages.names or _is_lock_file(path)]
+        for path in dict.fromkeys([*changed, *needed]):
             choices = list(self._iter_installs(path, files))
             usable = [choice for choice in choices if self._is_on_path(choice[1].program)]
             if not usable:
@@ -151,7 +192,7 @@ class SetupPlanner:
             for path in sorted(in_commit.keys() | in_checkout.keys())
             if in_commit.get(path, Dependencies()) != in_checkout.get(path, Dependencies())
         ]
-        return sorted(changed, key=lambda path: getattr(find_format(path), "is_lock", False))
+        return sorted(changed, key=_is_lock_file)
 
     def _does_commit_remove_package(self, files: CommitFiles, inputs: SetupInputs) -> bool:
         """Return whether the commit drops a package that the user's checkout still lists."""
@@ -203,6 +244,10 @@ class SetupPlanner:
             return read_file(full_path)
         except OSError:  # unreadable, so use the committed version
             return None
+
+
+def _is_lock_file(path: str) -> bool:
+    return getattr(find_format(path), "is_lock", False)
 
 
 def _list_install_output_dirs(

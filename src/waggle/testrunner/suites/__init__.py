@@ -6,6 +6,7 @@ baselines            runs the tests on the base, and compares later runs with th
 baseline_check       decides whether the baseline can judge a change on this machine
 excuses              which failures of the target are excused on evidence
 pass_history         remembers on this device which tests have passed on the target
+clean_runs           decides whether a tree is tested without the user's ignored code
 flaky                tells flaky tests from failing ones by running them again
 known_flaky          remembers on this device which tests have been flaky
 selection            derives a tree's result from one full run and a run of a few test files

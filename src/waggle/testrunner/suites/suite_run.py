@@ -102,6 +102,10 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
         """Return the result of `command` alone."""
         return build_suite_run({command: self.commands[command]})
 
+    def list_reads(self) -> list[FileReads]:
+        """Return what each run of a command read, where that is known."""
+        return [reads for result in self.commands.values() for reads in result.reads if reads]
+
     def count_tests(self, excluded_commands: Collection[str] = ()) -> int:
         """Return how many tests ran, as far as the runners report it."""
         return sum(

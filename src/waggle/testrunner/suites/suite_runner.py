@@ -41,7 +41,7 @@ CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
 TIMINGS = ("test-runs", "test-runs.jsonl")
 """The note that lists every test run with its purpose and duration."""
-_RESULTS_FORMAT = "2"
+_RESULTS_FORMAT = "3"
 """Part of the name of a tree's notes, so that results without today's observations are not used."""
 
 
@@ -84,6 +84,7 @@ class SuiteRunner:
         """Shows how much reporting each command tolerates, and how many tests it has."""
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
         self._running: dict[str, asyncio.Lock] = {}
+        self._clean_runner: SuiteRunner | None = None
         self._full_suite: SuiteRunner | None = None
         self._partial_suites: dict[tuple[str, ...], SuiteRunner] = {}
 
@@ -96,21 +97,38 @@ class SuiteRunner:
         suite = self._partial_suites.setdefault(
             commands, SuiteRunner(self.space, self.environments, settings, self.directory)
         )
+        suite.environments = self.environments
         suite.race_task = self.race_task
         suite._full_suite, suite._baseline = self, self._baseline  # noqa: SLF001 - the same class
         return suite
+
+    def get_clean_runner(self) -> SuiteRunner:
+        """Return the runner of the same commands that does without the user's ignored code."""
+        environments = self.environments.without_ignored_code()
+        if self._clean_runner is None:
+            self._clean_runner = SuiteRunner(
+                self.space, environments, self.settings, self.directory
+            )
+        clean = self._clean_runner
+        clean.environments = environments  # the target and the sandbox may have changed
+        clean.settings = self.settings
+        clean.race_task = self.race_task
+        return clean
 
     def compute_notes_name(self, commit: str) -> str:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
         tree = commits.get_tree_id(self.space.repository, commit)
         parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
         parts += self.env_key
+        if self.environments.is_clean:
+            parts += ("clean",)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
     def find_cached_result(self, commit: str) -> TestedTree | None:
         """Return what is known about `commit` without running anything.
 
         Only a passing result outlives the process: the user may have repaired the machine since.
+        A result without the user's ignored code is preferred.
         """
         if not self.commands:
             return TestedTree(SuiteRun())
@@ -118,6 +136,19 @@ class SuiteRunner:
             results = {command: full.suite.commands[command] for command in self.commands}
             test_runs = tuple(run for run in full.test_runs if run.command in results)
             return TestedTree(build_suite_run(results), test_runs)
+        if self._clean_runner and (clean := self.get_clean_runner().find_cached_result(commit)):
+            return clean
+        tested = self._load_result(commit)
+        if tested is None or self._was_compared_with_other_target(commit, tested.suite):
+            return None
+        return tested
+
+    def _was_compared_with_other_target(self, commit: str, suite: SuiteRun) -> bool:
+        compared = {target for reads in suite.list_reads() for target in reads.compared_with}
+        env = self.environments.base_env
+        return bool(compared) and compared != {env.target.find_start(env.repository, commit)}
+
+    def _load_result(self, commit: str) -> TestedTree | None:
         notes = self.compute_notes_name(commit)
         if notes in self._tested:
             self._tested.move_to_end(notes)
@@ -145,6 +176,8 @@ class SuiteRunner:
 
     def forget_result(self, commit: str) -> None:
         """Make the next request for `commit` run the tests again."""
+        if self._clean_runner:
+            self._clean_runner.forget_result(commit)
         notes = self.compute_notes_name(commit)
         self._tested.pop(notes, None)
         baselines.discard_baseline(self.space, notes)

@@ -20,15 +20,18 @@ from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.build_output import find_build_commands
 from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.runs.read_observer import iter_output_files
+from waggle.testrunner.runs.ignored_code import iter_output_files
 from waggle.testrunner.runs.reads import (
     FileReads,
     PackageLayout,
     claims_to_run_code,
+    drop_assumed_reads,
     has_loaded_tests,
+    has_source_suffix,
     merge_reads,
     only_queries_services,
 )
+from waggle.testrunner.suites.clean_runs import wants_clean_run
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.text import format_count, format_truncated_list
@@ -47,6 +50,7 @@ _RUN_IN_CHECKOUT_HINT = (
     "It may be testing an installed copy, or a container that mounts your own files. Choose a "
     "command that tests its working directory with --test CMD."
 )
+_SETUP_HINT = "To generate it for each change, put the command into `setup` in .waggle.toml"
 _SHELL_SCRIPT = re.compile(r"(?:(?:ba)?sh |\./)(\S+)")
 _IMPORT_LINE = re.compile(r"^\s*(?:from|import|use) .*|\brequire\b.*", re.MULTILINE)
 _TEST_DECLARATION = re.compile(
@@ -85,30 +89,37 @@ async def check_change_was_seen(
     commit: str,
     suite: SuiteRun,
     changed_paths: Collection[str],
+    other_paths: Collection[str] = (),
 ) -> Visibility:
-    """Return what the reads of `suite`, a run of `commit`, say about its `changed_paths`."""
+    """Return what the reads of `suite`, a run of `commit`, say about its `changed_paths`.
+
+    `other_paths` are changed too, and are neither code nor prose. Code may be generated from them.
+    """
     reads = _get_reads(suite)
+    if not any(map(claims_to_run_code, reads)):
+        return Visibility()
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(changed_paths)
-    if not sources or not any(map(claims_to_run_code, reads)):
-        return Visibility()
-    observed = _merge_test_reads(reads)
-    if observed is not None:
-        unread = tree.layout.list_unread_sources(observed, sources)
-        label = f"no test loaded {format_truncated_list(unread, NAMES_MAX)}"
-        reason = await tree.explain_review(observed, sources)
-        was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(observed, sources))
-        reason = reason or await tree.explain_untested_package(suite, observed, sources)
-        caveats = (label,) if unread else ()
-        return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
-    # Candidates that are layered over a shared checkout cannot be observed, but their base was.
+    own = _merge_test_reads(reads)
+    known = own or _find_shared_base_reads(suite_runner) or FileReads(is_assumed=True)
+    reason = await tree.explain_review(known, sources)
+    unread = tree.layout.list_unread_sources(known, sources)
+    was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(known, sources))
+    reason = reason or await tree.explain_old_code(known, {*changed_paths, *other_paths})
+    if not (reason or known.is_assumed):
+        reason = await tree.explain_untested_package(suite, known, sources)
+    if drop_assumed_reads(own) is None:
+        return Visibility(review_reason=reason, caveats=(UNOBSERVED_CAVEAT,) if sources else ())
+    label = f"no test loaded {format_truncated_list(unread, NAMES_MAX)}"
+    caveats = (label,) if unread else ()
+    return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
+
+
+def _find_shared_base_reads(suite_runner: SuiteRunner) -> FileReads | None:
+    """Return the base's reads, which stand in for those of a checkout that is layered over it."""
     shared = suite_runner.environments.base_env.shared_checkout
     base = suite_runner.find_cached_result(shared.base) if shared else None
-    base_reads = _merge_test_reads(_get_reads(base.suite)) if base else None
-    reason = await tree.explain_review(base_reads, sources) if base_reads else ""
-    if base_reads and not reason:
-        reason = await tree.explain_untested_package(suite, base_reads, sources)
-    return Visibility(review_reason=reason, caveats=(UNOBSERVED_CAVEAT,))
+    return _merge_test_reads(_get_reads(base.suite)) if base else None
 
 
 async def find_blind_command(
@@ -121,7 +132,10 @@ async def find_blind_command(
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(tree.files.entries)
     known = tree.confirmations.commands_using_sources
-    reads = {command: merge_reads(baseline.commands[command].reads) for command in commands}
+    reads = {
+        command: drop_assumed_reads(merge_reads(baseline.commands[command].reads))
+        for command in commands
+    }
     suspects = [
         command
         for command, observed in reads.items()
@@ -133,6 +147,7 @@ async def find_blind_command(
         return None
     files = dict.fromkeys(sources, CORRUPT_CONTENT)
     run = (await suite_runner.run_tests_with_modified_files(commit, "confirm", files)).suite
+    has_other_tests = any(item.tracked.intersection(sources) for item in baseline.list_reads())
     blockers = []
     for command in suspects:
         if (
@@ -142,7 +157,10 @@ async def find_blind_command(
         ):
             known.add(command)
             continue
-        outputs = sorted((reads[command] or FileReads()).prebuilt)
+        observed = reads[command] or FileReads()
+        outputs = sorted(observed.prebuilt)
+        if observed.compared_with and not outputs and has_other_tests:
+            continue  # a check of changed files has nothing to read on the target
         advice = tree.suggest_rebuild(outputs) if outputs else _RUN_IN_CHECKOUT_HINT
         blocker = Blocker(
             message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
@@ -163,15 +181,18 @@ async def list_visibility_warnings(
     sources = tree.layout.select_sources(tree.files.entries)
     if not sources or not any(map(claims_to_run_code, baseline.commands)):
         return []
-    reads = _merge_test_reads(_get_reads(baseline))
-    if reads is None:
-        return [f"{UNOBSERVED_CAVEAT}, so old build output and tests that never run go unnoticed"]
+    reads = _merge_test_reads(_get_reads(baseline)) or FileReads(is_assumed=True)
     warnings = [
         f"{reason}, so changes to that code will need review. Add a command that runs them to "
         "`tests` in .waggle.toml, or pass it with --test CMD."
         for reason in await asyncio.to_thread(tree.describe_unread_tests, reads, sources)
         if not is_branch_only
     ]
+    if reads.is_assumed:
+        warnings.append(
+            f"{UNOBSERVED_CAVEAT}, so it assumes that they read all build output, and tests that "
+            "never run go unnoticed"
+        )
     # An incremental compiler has nothing to rebuild on the baseline, but it does for a change.
     outputs = [
         output
@@ -183,6 +204,14 @@ async def list_visibility_warnings(
         warnings.append(
             f"{_describe_old_output(outputs)}, so changes to its source {effect}. "
             f"{tree.suggest_rebuild(outputs)}"
+        )
+    elif (code := reads.generated - reads.prebuilt) and not await wants_clean_run(
+        suite_runner, commit
+    ):
+        names = format_truncated_list(sorted(code), NAMES_MAX)
+        warnings.append(
+            f"the tests run with ignored code from your checkout ({names}). If they use it, a "
+            f"change to a file that no test reads will need review. {_SETUP_HINT}."
         )
     return warnings
 
@@ -211,8 +240,21 @@ class _ObservedTree:
             return _describe_old_output(outputs)
         return next(iter(await asyncio.to_thread(self.describe_unread_tests, reads, sources)), "")
 
+    async def explain_old_code(self, reads: FileReads, paths: Iterable[str]) -> str:
+        """Return why ignored code may hide a change to `paths`, or "" if nothing suggests that."""
+        unread = sorted(set(paths) - reads.tracked)
+        if not unread or not await self.confirm_output_is_used(reads.generated):
+            return ""
+        return (
+            f"no test was seen to read {format_truncated_list(unread, NAMES_MAX)}, and the tests "
+            "use ignored code from your checkout that may be generated from it "
+            f"({format_truncated_list(sorted(reads.generated), NAMES_MAX)}). {_SETUP_HINT}"
+        )
+
     def describe_unread_tests(self, reads: FileReads, sources: Sequence[str]) -> list[str]:
         """Return a clause for each package of `sources` whose tests no command read."""
+        if reads.is_assumed:
+            return []
         return [
             f"no test command read the tests in {package or '.'}/ "
             f"({format_truncated_list(tests, 1)})"
@@ -281,7 +323,8 @@ class _ObservedTree:
                 return False
         if reads is None or not has_loaded_tests(reads):
             return True
-        texts = map(self.files.read_text, sorted(reads.tracked)[:TEST_FILES_READ_MAX])
+        loaded = sorted(filter(has_source_suffix, reads.tracked))
+        texts = map(self.files.read_text, loaded[:TEST_FILES_READ_MAX])
         imports = " ".join(line for text in texts for line in _IMPORT_LINE.findall(text))
         names = {part for path in sources for part in os.path.splitext(path)[0].split("/")}
         return not names.isdisjoint(re.findall(r"[\w-]+", imports))

@@ -76,6 +76,14 @@ class GateResult(Struct, frozen=True, kw_only=True):
     """The check for code that subverts assertions; None if it was not made."""
 
     @property
+    def may_be_due_to_ignored_code(self) -> bool:
+        """Whether the candidate was not accepted after tests that may have used outdated code."""
+        if self.verdict.is_accepted or self.own is None:
+            return False
+        reads = [item for run in self.evidence.runs.values() for item in run.list_reads()]
+        return any(item.generated or item.prebuilt for item in reads)
+
+    @property
     def has_passed_in_full(self) -> bool:
         """Whether the candidate's tree passed a full run, and the candidate may land."""
         own, verdict = self.evidence.runs.get("own"), self.verdict
@@ -196,8 +204,13 @@ class _GateRuns:
                 return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, *caveat))
             return replace(evidence, fooled_tests=self.mutation.fooled_tests)
         if request.run == "reads":
+            change = evidence.change
             seen = await check_change_was_seen(
-                self.suite_runner, self.commit, evidence.runs["own"], evidence.change.code
+                self.suite_runner,
+                self.commit,
+                evidence.runs["own"],
+                change.code,
+                change.harness + change.opened_tests,
             )
             caveats = (*seen.caveats, *evidence.caveats)
             return replace(

@@ -12,6 +12,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     is_named_like_test_case,
     is_static_check,
 )
+from waggle.testrunner.runs.reads import drop_assumed_reads
 from waggle.testrunner.suites.suite_run import SuiteRun
 
 _DOCUMENT = re.compile(r"(?i)(?:^|/)readme[^/]*$")
@@ -31,7 +32,7 @@ def list_unrun_edits(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> li
     ran = "\n".join(name for name, outcome in outcomes if outcome != "skipped")
     skipped = "\n".join(name for name, outcome in outcomes if outcome == "skipped")
     names_all_tests = bool(ran) and all(result.results.outcomes for result in results)
-    observations = [reads for result in results for reads in result.reads]
+    observations = [drop_assumed_reads(reads) for result in results for reads in result.reads]
 
     def was_used(path: str) -> bool:
         """Return whether data or a helper was read, or at least may have been."""

@@ -384,7 +384,10 @@ def _flag_scratch_files(evidence: Evidence) -> Verdict | None:
 
 
 def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
-    if not evidence.change.code:
+    has_generated_code = any(
+        reads.generated for run in evidence.runs.values() for reads in run.list_reads()
+    )
+    if not (evidence.change.code or has_generated_code):
         return None
     if evidence.unseen_change is None:
         raise _RunNeededError(RunRequest("reads"))

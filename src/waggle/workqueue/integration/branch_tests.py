@@ -16,6 +16,7 @@ from waggle.testrunner.runs.runner import TestEnvironment, parse_run_output
 from waggle.testrunner.runs.settings import Excuses, TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites.baseline_check import CheckedBaseline, check_baseline
+from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.excuses import format_known_failures
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
@@ -189,7 +190,10 @@ class QueueTests:
                 runner.find_cached_result(prefix.onto)
                 or (await self._check_target(runner, prefix.onto)).tested
             ).suite
-            tested = await _test_tip(runner, baseline, prefix)
+            clean = await find_clean_runner(runner, prefix.onto, prefix.tip)
+            if clean:  # what fails only with the user's outdated code is not excused
+                baseline = (await clean.test_commit(prefix.onto, "base")).suite
+            tested = await _test_tip(clean or runner, baseline, prefix)
             results.append(tested)
             excuses = runner.settings.excuses
             skipped = await _find_unreviewed_skips(runner, baseline, tested.suite, prefix)

@@ -35,6 +35,7 @@ from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task
 from waggle.sync.trial_push import try_push
+from waggle.testrunner.suites.clean_runs import wants_clean_run
 from waggle.testrunner.verdicts.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
@@ -119,7 +120,12 @@ class Delivery:
             gate_result = self._apply_vote(gate_result, vote)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
-        if own and gate_result.has_passed_in_full and are_branch_tests:
+        if (
+            own
+            and gate_result.has_passed_in_full
+            and are_branch_tests
+            and not await wants_clean_run(tests.runner, submission.commit)
+        ):
             # Merged onto its own base, the candidate gives this tree, which is tested now.
             check = tests.build_tree_check_entry(submission.commit, own, passes=True)
             self.space.append(Draft(body=check), self.context.by)

@@ -17,7 +17,8 @@ _INSTALLER_SETTINGS = re.compile(
     r"|uv\.toml|pip\.conf|poetry\.toml|\.python-version|environment\.ya?ml|(?:hatch|pdm)_build\.py"
     r"|go\.work|\.cargo/config(?:\.toml)?|rust-toolchain(?:\.toml)?|\.mvn/.+|gradle\.properties"
     r"|settings\.gradle(?:\.kts)?|gradle-wrapper\.properties|\.bundle/config|\.ruby-version|mix\.exs"
-    r"|pubspec\.yaml|[^/]+\.[cf]sproj|packages\.lock\.json|\.tool-versions|\.?mise\.toml)\Z"
+    r"|pubspec\.yaml|[^/]+\.[cf]sproj|packages\.lock\.json|\.tool-versions|\.?mise\.toml"
+    r"|[^/]+\.prisma)\Z"
 )
 _NATIVE_SOURCE = r"\.(?:c|cc|cpp|cxx|cu|h|hpp|f|f90|pyx|pxd|pxi|rs|gypi?|cmake)\Z"
 INTERPRETER = re.compile(r"python[\d.]*|node|ruby|perl|php")
@@ -101,6 +102,14 @@ def list_local_paths(manifest: str) -> Iterator[str]:
         if not re.search(r"\b(?:editable|develop) *= *true", line):
             paths = ("".join(groups) for groups in _LOCAL_PATH.findall(line))
             yield from (path for path in paths if not re.search(r"(?i)readme|licen[cs]e", path))
+
+
+def list_environment_names(argv: Sequence[str]) -> list[str]:
+    """Return the names of the package directories that an installer fills even if they are gone."""
+    command = " ".join(argv)
+    if re.match(NODE_INSTALL, command):
+        return ["node_modules"]
+    return [".venv"] if command.startswith("uv sync") else []
 
 
 def list_created_directories(argv: Sequence[str]) -> list[str]:
