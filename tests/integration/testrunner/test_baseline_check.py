@@ -103,18 +103,35 @@ def test_tests_that_ignore_the_sources_start_no_agent(
     assert ("could not observe" in warnings) != records_reads
 
 
-@pytest.mark.parametrize("copied_files_max", [100, 0], ids=["copied", "mounted"])
+@pytest.mark.parametrize("kind", ["copied", "mounted", "noatime"])
 def test_old_build_output_is_confirmed_once_and_needs_review(
-    project: Project, monkeypatch: pytest.MonkeyPatch, copied_files_max: int
+    project: Project, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
-    monkeypatch.setattr(mounts, "COPIED_FILES_MAX", copied_files_max)
+    monkeypatch.setattr(mounts, "COPIED_FILES_MAX", 0 if kind == "mounted" else 100)
+    monkeypatch.setattr(read_observer, "_records_reads", lambda _directory: kind != "noatime")
     project.write_old_build()
     files = {"test_cart.py": write_tests(), "test_built.py": write_tests("dist.built")}
     suite_runner = project.open_runner(files)
     assert "setup = " in project.check(suite_runner)
     assert "not rebuilt (dist)" in project.check_change(suite_runner, "cart.py").review_reason
-    assert project.count_runs() == 2
-    assert not project.check(project.open_runner({}, replace(UNITTEST, setup=BUILD)))
+    assert project.count_runs() == (3 if kind == "noatime" else 2)
+    assert "setup" not in project.check(project.open_runner({}, replace(UNITTEST, setup=BUILD)))
+
+
+@pytest.mark.parametrize("compares", [True, False])
+def test_a_result_is_tied_to_the_target_only_if_it_read_its_refs(
+    project: Project, *, compares: bool
+) -> None:
+    command = "git diff --quiet origin/main HEAD" if compares else "git status"
+    suite_runner = project.open_runner({"a.py": ""}, Settings(commands=(command,)))
+    project.host.git("branch", "-M", "main")
+    changed = project.host.commit({"a.py": "A = 1"})
+    later = project.host.commit({"b.py": ""})
+    suite_runner.environments.target = later  # what has landed since is no difference
+    assert not asyncio.run(suite_runner.test_commit(changed, "own")).suite.failing
+    suite_runner.environments.target = project.commit
+    assert bool(asyncio.run(suite_runner.test_commit(changed, "own")).suite.failing) == compares
+    assert (project.count_runs() > 1) == compares
 
 
 def test_tests_that_cover_no_source_yet_only_get_a_warning(project: Project) -> None:

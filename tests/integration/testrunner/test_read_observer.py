@@ -66,7 +66,11 @@ def test_each_command_has_its_own_reads(host: Host, choice: backend.SandboxChoic
     )
     assert [test_run.ended.exit for test_run in test_runs] == [0, 0, 0, 0]
     assert [test_run.reads for test_run in test_runs] == [
-        FileReads(tracked=frozenset({"a.js", "tests/a.csv"}), prebuilt=frozenset({"dist"})),
+        FileReads(
+            tracked=frozenset({"a.js", "tests/a.csv"}),
+            prebuilt=frozenset({"dist"}),
+            generated=frozenset({"dist", "local.js"}),
+        ),
         FileReads(),
         FileReads(tracked=frozenset({"b.js"})),
         FileReads(),
@@ -79,7 +83,7 @@ def test_mounted_output_counts_as_read_and_can_be_overwritten(
 ) -> None:
     monkeypatch.setattr(mounts, "COPIED_FILES_MAX", 0)
     untouched, rebuilt = run_tests(host, "true", "cp a.js dist/")
-    assert untouched.reads == FileReads(prebuilt=frozenset({"dist"}))
+    assert untouched.reads == FileReads(prebuilt=frozenset({"dist"}), generated=frozenset({"dist"}))
     assert rebuilt.reads == FileReads(tracked=frozenset({"a.js"}))
     host.commit({"other.txt": "x", "new.txt": "y"})
     (corrupted,) = run_tests(host, "grep -q corrupt dist/a.js", files={"dist/a.js": b"corrupt"})

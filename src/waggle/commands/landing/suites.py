@@ -54,7 +54,7 @@ async def require_winner_to_pass_clean(context: Context, task: Task, base: str, 
     """Raise `failed` if `tip`, which won the race `task`, needs the user's ignored code to pass."""
     directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
     runner = build_task_suite(context, task, directory)
-    stored = load_current_baseline(context.space, task.id)
+    stored = load_current_baseline(context.space, task.id, runner.env_key)
     if stored.keys() >= {*runner.commands}:
         runner.adopt_baseline(base, stored)
     clean = await find_clean_runner(runner, base, tip)

@@ -126,6 +126,8 @@ class SetupPlanner:
                 return None
             command, installed = locked.command, locked.withheld
             inputs = self._find_inputs(command, files)
+        if not (ignored.own or installed):
+            return None
         # The install script of a dependency can read a schema that no command names.
         schemas = {path for path in files.entries if not path.endswith(_NO_SCHEMA_SUFFIXES)}
         whole_tree = inputs.whole_tree or bool(ignored.own)
