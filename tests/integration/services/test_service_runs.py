@@ -95,6 +95,14 @@ def test_concurrent_runs_have_their_own_data(workspace: Workspace, choice: str) 
         asyncio.run(run_script(env, " && ".join(f"PGHOST={h} {SQL} 'select 1'" for h in hosts)))
 
 
+def test_variables_apply_only_inside_the_sandbox(workspace: Workspace) -> None:
+    trace = workspace.directory / "loader"  # each program that gets the variables writes its own
+    table = f'[services.cache]\nkind = "redis"\nenv.LD_DEBUG_OUTPUT = "{trace}"\n'
+    env = build_env(workspace, f'{table}env.LD_DEBUG = "statistics"', "bubblewrap")
+    assert str(trace) in asyncio.run(run_script(env, "echo $LD_DEBUG_OUTPUT"))
+    assert not list(workspace.directory.glob("loader*"))
+
+
 def test_redis_accepts_any_password_or_none(workspace: Workspace) -> None:
     script = (
         "redis-cli incr n; REDISCLI_AUTH=local redis-cli incr n; "

@@ -230,7 +230,7 @@ class ServiceRun:
     def attach(
         self, start: ProgramStart, private_names: Iterable[str] = (), hidden: Sequence[str] = ()
     ) -> ProgramStart:
-        """Return `start` with the services' variables and the supervisor's descriptors.
+        """Return `start` with the descriptors of the supervisor, which sets services' variables.
 
         Services do not get the variables in `private_names`. A reviewer's cannot read the `hidden`
         paths or write outside their own directory, because they run a candidate's code.
@@ -259,8 +259,8 @@ class ServiceRun:
             write_private_file(os.path.join(self._directory, "plan.json"), text)
             if self._published_port:
                 asyncio.get_running_loop().add_reader(self._requests, self._receive_reply)
-            env["WAGGLE_SERVICE_LOGS"] = self._visible_directory
-            return replace(start, env=start.env | env, fds=(plan.report_fd, plan.connect_fd))
+            logs = {"WAGGLE_SERVICE_LOGS": self._visible_directory}
+            return replace(start, env=start.env | logs, fds=(plan.report_fd, plan.connect_fd))
 
     def raise_for_failure(self, log: str, *, was_stopped: bool) -> None:
         """Raise `ServiceError` if a service ended the run, and warn of other failures.

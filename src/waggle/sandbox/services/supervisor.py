@@ -54,6 +54,9 @@ class Supervisor:
     def __init__(self, plan_path: str) -> None:
         with open(plan_path, encoding="utf-8") as file:
             fields = json.load(file)
+        # Set any earlier, the project's variables would reach the launchers outside the sandbox.
+        for service in fields["services"]:
+            os.environ.update(service["env"])
         self.services = [
             SimpleNamespace(**service)
             for service in fields.pop("services")
