@@ -98,6 +98,8 @@ def _add_missing(table: SettingsTable, proposed: Mapping[str, Any]) -> None:
         elif isinstance(value, list):
             commands = set(map(_get_command, table[key]))
             table[key].extend(entry for entry in value if _get_command(entry) not in commands)
+        elif key == "setup" and table[key] in value:  # it also installs what the new tests need
+            table[key] = value
 
 
 def _get_command(entry: object) -> object:

@@ -65,6 +65,11 @@ def test_proposal_keeps_the_users_entries() -> None:
     assert "# slow" in merged
 
 
+def test_proposal_can_extend_the_setup() -> None:
+    extended = 'setup = "(mine) && (npm ci)"'
+    assert add_settings(b'setup = "mine" # why\n', extended).decode() == f"{extended} # why\n"
+
+
 @pytest.mark.parametrize(
     "setting",
     [

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import shutil
 import tempfile
 from contextlib import closing
 
@@ -52,9 +53,9 @@ class SettingsDrafter:
                 "`waggle doctor --quick` says how to get one. Or use `waggle init --write`.",
             )
         announce_allow_list(context, sandbox)
-        directory = tempfile.mkdtemp(prefix="draft-", dir=context.repository.store_dir)
-        self.draft_path = os.path.join(directory, "waggle.toml")
-        self.log_path = os.path.join(directory, "agent.log")
+        self.directory = tempfile.mkdtemp(prefix="draft-", dir=context.repository.store_dir)
+        self.draft_path = os.path.join(self.directory, "waggle.toml")
+        self.log_path = os.path.join(self.directory, "agent.log")
 
     def write_verified_draft(self, proposal: bytes, result: Initialised) -> Initialised:
         """Have the agent improve on `proposal`, and return `result` with the outcome."""
@@ -66,6 +67,7 @@ class SettingsDrafter:
             raise self._build_error("interrupted", "interrupted", "Run it again.") from error
         except WaggleError as error:
             raise self._build_error(error.code, error.message, error.next_step) from error
+        shutil.rmtree(self.directory)
         draft = DraftedSettings(
             settings=draft_rules.list_settings(content),
             removed=draft_rules.list_removals(self.file.content, content),
@@ -115,9 +117,10 @@ class SettingsDrafter:
                 self._warn(f"draft {number}: {line}")
             feedback = FEEDBACK.format(draft=draft, result="\n".join(format_diagnoses(findings)))
         if verified is None:
+            reason = errors[0].what.partition("\n")[0]
             raise WaggleError(
                 "failed",
-                f"none of {DRAFT_ROUNDS_MAX} drafts passed verification: {errors[0].what}",
+                f"none of {DRAFT_ROUNDS_MAX} drafts passed verification: {reason}",
                 f"Read and correct the draft, save it as {POLICY_FILE} and run `waggle doctor`.",
             )
         if errors:

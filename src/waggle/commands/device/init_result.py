@@ -68,8 +68,10 @@ def format_init(result: Initialised) -> Iterator[str]:
         yield from map(escape_invisible, _format_draft(result.draft))
     elif result.proposal and result.services:
         yield from _format_proposal(result.proposal, result.services, written=result.written)
-    if result.written is not None:
-        yield f"{'wrote' if result.written else 'unchanged'}: .waggle.toml"
+    if result.written:
+        yield "wrote: .waggle.toml"
+    elif result.written is not None:
+        yield "nothing to add, so .waggle.toml was not written"
     yield from _format_next_steps(result)
 
 
