@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ def read_last_draft(error: dict[str, Any]) -> str:
 
 
 def test_write_adds_to_uncommitted_settings_once(workspace: Workspace) -> None:
+    workspace.env["PATH"] += f":{Path(sys.executable).parent}"  # only installed tools are proposed
     steps = "run: ruff check .\n      - run: mypy ."
     workspace.commit({".github/workflows/ci.yml": WORKFLOW.format(steps)})
     current = f'{CURRENT}slow_tests = ["mypy ."]\n'

@@ -88,6 +88,8 @@ def _format_proposal(
     yield from (f"note: {note}" for note in services.notes)
     if toml and written is None:
         yield "to use the proposal, run `waggle init --write`, then verify it with `waggle doctor`"
+    elif tests.untranslated:
+        yield "`waggle doctor` verifies the settings, and says how to run or skip each step"
     if toml or tests.untranslated or written is not None:
         yield "to have an agent complete the settings, run `waggle init --draft claude`"
         yield f"settings reference: {REFERENCE_PATH}"
