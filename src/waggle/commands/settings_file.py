@@ -16,7 +16,7 @@ from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
 SettingsTable = MutableMapping[str, Any]
 
 
-class SettingsFile:
+class LocalPolicyFile:
     """The file as it was when a command started. Opening it raises `environment` or `invalid`."""
 
     def __init__(self, context: Context) -> None:

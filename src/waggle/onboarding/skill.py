@@ -68,7 +68,7 @@ requests one that needs secrets you do not have.
 
 ## Set up the project's tests
 
-Do this only if the user asks for it.
+Do this only on request.
 
 1. `waggle init --write` adds waggle's guess to `.waggle.toml`, and prints the path of the settings
    reference. Read that and the project's CI.

@@ -19,7 +19,7 @@ from waggle.commands.device import draft_rules
 from waggle.commands.device.checks.findings import Diagnosis, format_diagnoses, make_error
 from waggle.commands.device.checks.settings import verify_settings
 from waggle.commands.device.init_result import DraftedSettings, Initialised
-from waggle.commands.settings_file import SettingsFile, edit_settings
+from waggle.commands.settings_file import LocalPolicyFile, edit_settings
 from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.onboarding.draft_prompt import FEEDBACK, PROMPT, REFERENCE_PATH
@@ -37,7 +37,9 @@ _CODE_BLOCK = re.compile(r"^```(\w*)\s*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 class SettingsDrafter:
     """The rounds of one `init --draft`. No draft affects the sandbox of the agent itself."""
 
-    def __init__(self, context: Context, file: SettingsFile, agent: str, request: object) -> None:
+    def __init__(
+        self, context: Context, file: LocalPolicyFile, agent: str, request: object
+    ) -> None:
         self.context = context
         self.file = file
         self.base = resolve_head_commit(context.repository)

@@ -14,7 +14,7 @@ from waggle.commands.device.store_setup import create_store
 from waggle.commands.operation import operation, opt
 from waggle.commands.sandbox_options import EnvOpt, PortOpt, ReadableOpt, SandboxOpt, WritableOpt
 from waggle.commands.service_detection import propose_services
-from waggle.commands.settings_file import SettingsFile, add_settings
+from waggle.commands.settings_file import LocalPolicyFile, add_settings
 from waggle.commands.test_detection import propose_test_settings
 from waggle.errors import WaggleError
 from waggle.git.remote import find_remotes
@@ -73,7 +73,7 @@ def init(context: Context, request: InitRequest) -> Initialised:
     commit it yourself. The sandbox options apply only to --draft.
     """
     _require_valid_request(context, request)
-    file = SettingsFile(context) if request.edits_settings else None
+    file = LocalPolicyFile(context) if request.edits_settings else None
     result = _set_up_device(context, request.remote, request.agent, remove=request.remove)
     if file is None:
         return result
