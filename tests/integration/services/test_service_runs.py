@@ -307,7 +307,7 @@ def test_doctor_does_not_repeat_failing_tests_outside_the_sandbox(workspace: Wor
     test = f"echo x >>{workspace.marks / 'ran'}; false"
     workspace.commit({POLICY_FILE: f"tests = [{test!r}]\n{CACHE}"})
     workspace.json("init")
-    assert "It was not tried outside" in workspace.waggle("doctor").out
+    assert "exited with 1" in workspace.waggle("doctor").out
     assert workspace.count_marks("ran") == 1
 
 

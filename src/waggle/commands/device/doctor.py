@@ -13,7 +13,7 @@ import shutil
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
-from typing import Annotated
+from typing import Annotated, cast
 
 import msgspec
 
@@ -69,6 +69,7 @@ from waggle.git.subprocess_git import GitFailedError
 from waggle.git.transport import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.tips import get_verified_seq
+from waggle.sandbox.backend import SandboxChoice
 from waggle.space import LocalSpace, Runtime
 from waggle.store.journal import JOURNAL_FILE
 from waggle.store.unpushed import list_withheld_commits, summarize_withheld
@@ -78,6 +79,15 @@ from waggle.workqueue.settings.test_config import TestOptions
 
 DEFAULT_TIMEOUT_S = 120
 """The released default of --timeout. As a limit it would fail settings that work in the queue."""
+_TimeoutOpt = Annotated[
+    float,
+    opt(
+        "time limit in seconds for each test command; the default value selects a worker's",
+        "S",
+        minimum=0.001,
+        maximum=SECONDS_MAX,
+    ),
+]
 
 
 def run_checks(
@@ -203,15 +213,7 @@ def doctor(  # noqa: PLR0913 - one for each option
     setup: Annotated[
         str | None, opt("command to run before the tests, with network access", "CMD")
     ] = None,
-    timeout: Annotated[
-        float,
-        opt(
-            "time limit in seconds for each test command; the default value selects a worker's",
-            "S",
-            minimum=0.001,
-            maximum=SECONDS_MAX,
-        ),
-    ] = DEFAULT_TIMEOUT_S,
+    timeout: _TimeoutOpt = DEFAULT_TIMEOUT_S,
     writable: WritableOpt = (),
     readable: ReadableOpt = (),
     env: EnvOpt = (),
@@ -229,25 +231,14 @@ def doctor(  # noqa: PLR0913 - one for each option
         _create_store_for_tests(context, test, setup)
     findings = run_checks(context.repository, context.environ, context.runtime)
     is_healthy = all(item.severity != "error" for item in findings)
-    if remote or (
-        is_healthy and os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
-    ):
-        findings += delete_leftover_probe_refs(context)
-        findings += _diagnose_remote_sync(context, remote)
-        if older := list_older_devices(context.space):
-            findings.append(make_warning("versions", describe_older_devices(older), UPGRADE_STEP))
+    if remote or (is_healthy and has_store(context)):
+        findings += _check_remotes_and_devices(context, remote)
     if minutes:
         for item in context.space.resolve_remotes(remote, context.cwd):
             findings += probe_ledger_support(context, item, minutes * 60) if item.can_push else ()
     report = None
     if is_healthy and not (remote or minutes):
-        ports = (*read_committed_policy(context).ports, *port)
-        options = SandboxOptions(
-            writable=writable, readable=readable, variables=env, ports=ports, choice=sandbox
-        )
-        report, sandbox_findings = _run_sandbox_checks(context, options, starts_clients=not quick)
-        findings += sandbox_findings
-        chosen = TestOptions(
+        options = TestOptions(
             tests=tuple(map(context.make_cwd_command_portable, test)),
             setup=setup and context.make_cwd_command_portable(setup),
             timeout=None if timeout == DEFAULT_TIMEOUT_S else timeout,
@@ -257,10 +248,19 @@ def doctor(  # noqa: PLR0913 - one for each option
             port=port,
             sandbox=sandbox,
         )
-        findings += _check_settings(context, chosen, sandbox_findings, runs_tests=runs_tests)
+        report, sandbox_findings = _run_sandbox_checks(context, options, starts_clients=not quick)
+        findings += sandbox_findings
+        findings += _check_settings(context, options, sandbox_findings, runs_tests=runs_tests)
         findings += forge.check_forge(context)
     is_healthy = all(item.severity != "error" for item in findings)
     return DoctorReport(healthy=is_healthy, diagnoses=findings, sandbox=report)
+
+
+def _check_remotes_and_devices(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
+    yield from delete_leftover_probe_refs(context)
+    yield from _diagnose_remote_sync(context, remote_names)
+    if older := list_older_devices(context.space):
+        yield make_warning("versions", describe_older_devices(older), UPGRADE_STEP)
 
 
 def _create_store_for_tests(context: Context, tests: tuple[str, ...], setup: str | None) -> None:
@@ -282,7 +282,7 @@ def _check_settings(
 
 
 def _run_sandbox_checks(
-    context: Context, options: SandboxOptions, *, starts_clients: bool
+    context: Context, options: TestOptions, *, starts_clients: bool
 ) -> tuple[Protection | None, list[Diagnosis]]:
     """Report on the sandbox and, with `starts_clients`, start the clients in it.
 
@@ -290,8 +290,15 @@ def _run_sandbox_checks(
     most warnings, because the exit status describes the store, the machine and their settings.
     """
     report, findings = None, list[Diagnosis]()
+    access = SandboxOptions(
+        writable=options.writable,
+        readable=options.readable,
+        variables=options.env,
+        ports=(*read_committed_policy(context).ports, *options.port),
+        choice=cast("SandboxChoice | None", options.sandbox),
+    )
     try:
-        test_env = build_test_environment(context, options)
+        test_env = build_test_environment(context, access)
         report = protection.build_report(test_env.sandbox)
         findings += protection.check_protection(test_env.sandbox)
         if starts_clients:

@@ -435,7 +435,7 @@ _ERROR_PATTERNS = (
         r".{0,200}|No (?:preset )?version (?:is set|installed) for .{1,200}"
         r"|\w+env: version .{1,200} is not installed|direnv: error .{1,200} is blocked)",
         "a version manager cannot provide a tool: {0}",
-        "Run `waggle doctor` to compare with your shell. If its settings are in an unusual place, "
+        "Check that it works in your shell. If its settings are in an unusual place, "
         "pass that with --readable PATH.",
     ),
     ErrorPattern(r"loading shared libraries: ([^\s:]+)", "the system library {0} is missing"),
