@@ -18,6 +18,7 @@ from waggle.testrunner.discovery.check_trace import CheckTracer, mark_as_checks
 from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck, classify_steps
 from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
+from waggle.testrunner.ecosystems import CI_PATTERNS
 from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
@@ -27,16 +28,18 @@ from waggle.utils.text import sanitize_line
 COMMAND_CHARS_MAX = 500
 SCRIPTS_MAX = 30
 """Maximum number of package scripts, make targets and script files behind one proposal."""
+_GOAL_RUNNERS = "|".join(name for patterns in CI_PATTERNS for name in patterns.goal_runners)
+_LAUNCHERS = "|".join(name for patterns in CI_PATTERNS for name in patterns.launchers)
 _DOES_MORE = re.compile(
     r"(?i)deploy|publish|(?<!--)release|upload|\bpush|--(?:fix|write|watch)(?!\S)|\$"
-    r"|^(?:mvn|gradle|rake|rails)\b.* (?!-|(?:clean|build|package|verify|\S*(?:test|check))(?!\S))"
+    rf"|^(?:{_GOAL_RUNNERS})\b.* (?!-|(?:clean|build|package|verify|\S*(?:test|check))(?!\S))"
 )
 """The arguments with which even a known tool may ship, change files or wait."""
 _UTILITY = re.compile(
     r"(?:|cd|set|export|echo|printf|exit|true|false|test|'\[+'|grep|tee|cat|wc|diff|git diff)"
     r"(?: |$)"
 )
-_INTERPRETER = re.compile(r"^(?:python|coverage run(?: -m)?|(?:pnpm|yarn) exec) ")
+_INTERPRETER = re.compile(rf"^(?:{_LAUNCHERS}) ")
 
 
 class Proposal(Struct, frozen=True, kw_only=True):

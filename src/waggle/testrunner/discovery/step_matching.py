@@ -1,6 +1,6 @@
 """Decide whether a step of CI checks nothing, or is run by the project's commands. Pure.
 
-Only the same command, directory and variables cover a step. The patterns here list what is known
+Only the same command, directory and variables cover a step. Each ecosystem lists what is known
 to be harmless; any other difference leaves the step not run.
 """
 
@@ -14,46 +14,18 @@ from msgspec import Struct
 
 from waggle.testrunner.changes.relative_paths import prepend_cd
 from waggle.testrunner.discovery.ci_workflows import CiStep
+from waggle.testrunner.ecosystems import CI_PATTERNS
 from waggle.testrunner.ecosystems.readers.shell import SimpleCommand, join_path, parse_script
 
-_NO_CHECK_ACTION = re.compile(
-    r"(?i)actions/(?:checkout|cache(?:/\w+)?|setup-\w+|(?:up|down)load-(?:pages-)?artifact)"
-    r"|astral-sh/setup-uv|snok/install-poetry|pnpm/action-setup|oven-sh/setup-bun|ruby/setup-ruby"
-    r"|denoland/setup-deno|shivammathur/setup-php|erlef/setup-beam|dtolnay/rust-toolchain"
-    r"|actions-rs/toolchain|actions-rust-lang/setup-rust-toolchain|swatinem/rust-cache"
-    r"|taiki-e/install-action|docker/(?:setup-\w+|login|metadata)-action"
-    r"|codecov/(?:codecov|test-results)-action|coverallsapp/github-action"
-)
+_ACTIONS = "|".join(action for patterns in CI_PATTERNS for action in patterns.setup_actions)
+_INSTALLS = "|".join(install for patterns in CI_PATTERNS for install in patterns.installs)
+_VARIABLES = "|".join(name for patterns in CI_PATTERNS for name in patterns.harmless_variables)
+_NO_CHECK_ACTION = re.compile(_ACTIONS, re.IGNORECASE)
 _NO_CHECK_COMMAND = re.compile(
-    r"(?s)(?!.*(?:--dry-run|--check|\$\{\w+:?\?))(?:sudo )?(?:echo|mkdir|cd"
-    r"|set -[eux]+(?:o pipefail)?$|yarn(?: --\S+)*$|go install \S+@\S+$"
-    r"|(?:apt-get|apt|apk|dnf|brew|pip3?|pipx|uv (?:pip|tool|python)|gem|playwright)(?: -\S+)*"
-    r" (?:install|update|add)|(?:npm|bun) ci|(?:npm|pnpm|bun) (?:install|i)"
-    r"|uv sync|go mod download"
-    r"|(?:yarn|poetry|pdm|bundle|composer) install|cargo fetch|mix deps.get|dotnet restore"
-    r"|corepack enable|rustup (?:component|target) add)(?: .*)?"
+    r"(?s)(?!.*(?:--dry-run|--check|\$\{\w+:?\?))(?:sudo )?"
+    rf"(?:echo|mkdir|cd|set -[eux]+(?:o pipefail)?$|{_INSTALLS})(?: .*)?"
 )
-_HARMLESS_VARIABLE = re.compile(
-    r"CI=(?:true|1)|(?:(?:FORCE|NO|CARGO_TERM)_COLOR|PY_COLORS|PYTHONUNBUFFERED"
-    r"|PYTHONDONTWRITEBYTECODE|PIP_DISABLE_PIP_VERSION_CHECK|CARGO_INCREMENTAL|RUST_BACKTRACE)=.*"
-)
-_SPELLINGS = (
-    (r"^(?:(?:uv|poetry|pdm|pipenv) run(?: --frozen| --locked| --no-sync)*|npx|bundle exec) ", ""),
-    (r"^(?:\S*(?:venv|node_modules|vendor)/\.?bin/|\S*/(?=python[\d.]* ))", ""),
-    (r"^python3? (?:\./)?", "python "),
-    (r"^python -m |^\./(?=\S+/)", ""),
-    (r"^unittest discover\b(?! \w)", "unittest"),
-    (r"^(npm|pnpm|yarn) run (?=test|lint|typecheck|build)", r"\1 "),
-    (r"^\./(mvn|gradle)w ", r"\1 "),
-)
-"""Replacements that remove the differences in how the same program is started."""
-_HARMLESS_OPTIONS = (
-    (r"(?:pytest|unittest|go test) ", r"-v+|-q+|--verbose|--quiet|--color=\w+|--maxfail=0"),
-    (r"cargo ", r"-v+|-q|--verbose|--quiet|--offline|--no-fail-fast"),
-    (r"(?:mvn|gradle) ", r"-[oqB]|-ntp|--batch-mode|--offline|--continue|--no-daemon"),
-    (r"pnpm ", r"--no-bail|--no-sort"),
-)
-"""For some programs, the options that only change the output, stay offline or keep going."""
+_HARMLESS_VARIABLE = re.compile(rf"CI=(?:true|1)|(?:{_VARIABLES})=.*")
 _DEPENDS_ON_ORDER = re.compile(
     r"(?:|export|unset|set|shopt|source|\.|eval|exec|exit|trap|alias|git|diff|cmp|grep|test|\[+)"
     r"(?: |$)"
@@ -75,11 +47,12 @@ class Execution(Struct, frozen=True):
 def normalize_command(command: SimpleCommand) -> str:
     """Return the program and arguments of `command` in their standard spelling."""
     text = shlex.join(command.argv)
-    for pattern, replacement in _SPELLINGS:
-        text = re.sub(pattern, replacement, text)
-    for program, options in _HARMLESS_OPTIONS:
-        if re.match(program, text):
-            text = re.sub(rf" (?:{options})(?!\S)", "", text)
+    for patterns in CI_PATTERNS:
+        for pattern, replacement in patterns.spellings:
+            text = re.sub(pattern, replacement, text)
+        for program, options in patterns.harmless_options:
+            if re.match(rf"(?:{program}) ", text):
+                text = re.sub(rf" (?:{options})(?!\S)", "", text)
     return text
 
 

@@ -2,6 +2,7 @@
 
 base              the `Ecosystem` interface; subclass it and add yours to `ECOSYSTEMS`
 check_tools       the types with which an ecosystem declares its runners and linters
+ci_patterns       the type with which it declares what is harmless in a step of CI
 project_files     bounded reads of an untrusted project's files
 reporter_env      the environment in which test runners report their results
 servers           how settings and container images name databases and other servers
@@ -37,5 +38,6 @@ ECOSYSTEMS: tuple[Ecosystem, ...] = (
 MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 """The names of the files that mark the root of a project."""
 TOOLS = tuple(tool for ecosystem in ECOSYSTEMS for tool in ecosystem.tools)
+CI_PATTERNS = tuple(ecosystem.ci_patterns for ecosystem in ECOSYSTEMS)
 REPORTING_COMMAND = "|".join(filter(None, (tool.reporting_command for tool in TOOLS)))
 """A pattern of the commands that always report test cases."""

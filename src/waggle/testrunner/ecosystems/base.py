@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from waggle.testrunner.ecosystems.calls import Language
 from waggle.testrunner.ecosystems.check_tools import CheckTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.manifests import ManifestMerger
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.shell import (
@@ -204,6 +205,7 @@ class Ecosystem:
     """Patterns of programs that run a file."""
     tools: tuple[CheckTool, ...] = ()
     """Its test runners, linters and task runners, each with its settings."""
+    ci_patterns: CiPatterns = CiPatterns()
     path_templates: tuple[str, ...] = ()
     """The paths that a command word may mean: {0} is the word, {1} has slashes for its dots."""
     settings_files: tuple[str, ...] = ()

@@ -10,6 +10,11 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 
 COMPILED_SUFFIXES = (".o", ".a", ".so", ".dylib", ".rlib", ".class", ".jar", ".node", ".wasm")
+LOCAL_FILES = frozenset({"_version.py", "local_settings.py"})
+"""Ignored code that is known not to be generated from tracked files."""
+HIDDEN_PACKAGE_GLOBS = ("node_modules/.*", "node_modules/.pnpm/*/node_modules/.*")
+TOOL_DIRS = (".bin", ".bun", ".cache", ".deno", ".ignored", ".pnpm", ".store", ".tmp", ".vite")
+"""How the names of the hidden directories start that installers and runners keep there."""
 _DEPENDENCY_DIRS = frozenset(
     ("node_modules", "bower_components", ".yarn", "site-packages", "vendor", "third_party")
 )
@@ -19,6 +24,13 @@ _DEPENDENCY_MARKERS = ("pyvenv.cfg", ".dist-info", "conda-meta")
 def is_build_output(path: str) -> bool:
     """Return whether `path` is compiled code, judging by its name."""
     return path.endswith((*COMPILED_SUFFIXES, ".pyc"))
+
+
+def may_load_without_read(path: str) -> bool:
+    """Return whether `path` has cached bytecode, with which Python does not open the source."""
+    return path.endswith(".py") and os.path.isdir(
+        os.path.join(os.path.dirname(path), "__pycache__")
+    )
 
 
 def holds_installed_packages(directory: str, entries: list[str]) -> bool:

@@ -15,6 +15,7 @@ from waggle.testrunner.ecosystems.base import (
     format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import make_wrong_literal
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -57,6 +58,23 @@ class _Generic(Ecosystem):
     )  # fmt: skip
     lock_files = ("mix.lock", "pubspec.lock")
     interpreters = ("perl", "lua")
+    ci_patterns = CiPatterns(
+        setup_actions=(
+            r"actions/(?:checkout|cache(?:/\w+)?|setup-\w+)",
+            "actions/(?:up|down)load-(?:pages-)?artifact",
+            r"docker/(?:setup-\w+|login|metadata)-action",
+            "codecov/(?:codecov|test-results)-action",
+            "coverallsapp/github-action",
+            "erlef/setup-beam",
+        ),
+        installs=(
+            r"(?:apt-get|apt|apk|dnf|brew)(?: -\S+)* (?:install|update|add)",
+            "mix deps.get",
+            "dotnet restore",
+        ),
+        harmless_variables=("FORCE_COLOR", "NO_COLOR"),
+        spellings=((r"^\./(?=\S+/)", ""),),
+    )
     tools = (
         RunnerTool("dotnet", ("*.runsettings", "xunit.runner.json"), command="dotnet test"),
         RunnerTool("mix", ("test_helper.exs",), command="mix test"),

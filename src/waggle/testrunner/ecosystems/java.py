@@ -20,6 +20,7 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
 )
 from waggle.testrunner.ecosystems.check_tools import ANY_ARGUMENTS, Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
 from waggle.testrunner.ecosystems.manifests import encode_merged
 from waggle.testrunner.ecosystems.project_files import Project
@@ -193,6 +194,13 @@ class _Java(Ecosystem):
     )  # fmt: skip
     manifest_mergers = ((r"pom\.xml", _merge_pom),)
 
+    ci_patterns = CiPatterns(
+        spellings=((r"^\./(mvn|gradle)w ", r"\1 "),),
+        harmless_options=(
+            ("mvn|gradle", "-[oqB]|-ntp|--batch-mode|--offline|--continue|--no-daemon"),
+        ),
+        goal_runners=("mvn", "gradle"),
+    )
     tools = (
         RunnerTool(
             "mvnw?",

@@ -10,6 +10,7 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
 )
 from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.project_files import Project
 
 _SETTINGS = ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml")
@@ -22,6 +23,11 @@ class _Php(Ecosystem):
     lock_files = ("composer.lock",)
 
     interpreters = ("php",)
+    ci_patterns = CiPatterns(
+        setup_actions=("shivammathur/setup-php",),
+        installs=("composer install",),
+        spellings=((r"^\S*vendor/bin/", ""),),
+    )
     tools = (
         RunnerTool("phpunit|pest", ("phpunit*.xml*", "tests/bootstrap.php", "tests/Pest.php")),
         CheckTool("composer", keys={"composer.json": r"scripts\..*"}),

@@ -15,6 +15,7 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
 )
 from waggle.testrunner.ecosystems.check_tools import CheckTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.project_files import Project
 
 
@@ -28,6 +29,12 @@ class _Ruby(Ecosystem):
     lock_files = ("gemfile.lock",)
 
     interpreters = ("ruby",)
+    ci_patterns = CiPatterns(
+        setup_actions=("ruby/setup-ruby",),
+        installs=("gem (?:install|update)", "bundle install"),
+        spellings=((r"^bundle exec ", ""),),
+        goal_runners=("rake", "rails"),
+    )
     tools = (
         RunnerTool(
             "rspec",

@@ -13,14 +13,14 @@ from waggle.sandbox import mounts
 from waggle.sandbox.ignored_files import is_generated_dir
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner.changes.path_classifier import is_test_path
-from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, holds_installed_packages
+from waggle.testrunner.ecosystems.build_output import (
+    COMPILED_SUFFIXES,
+    HIDDEN_PACKAGE_GLOBS,
+    LOCAL_FILES,
+    TOOL_DIRS,
+    holds_installed_packages,
+)
 from waggle.testrunner.runs.reads import has_source_suffix
-
-_LOCAL_FILES = frozenset({"_version.py", "local_settings.py"})
-"""Ignored code that is known not to be generated from tracked files."""
-_HIDDEN_PACKAGE_GLOBS = ("node_modules/.*", "node_modules/.pnpm/*/node_modules/.*")
-_TOOL_DIRS = (".bin", ".bun", ".cache", ".deno", ".ignored", ".pnpm", ".store", ".tmp", ".vite")
-"""How the names of the hidden directories start that installers and runners keep there."""
 
 
 class IgnoredCode(Struct, frozen=True, kw_only=True):
@@ -47,7 +47,7 @@ def find_ignored_code(repository: Repository) -> IgnoredCode:
 def may_be_generated(root: str, path: str) -> bool:
     """Return whether the untracked `path` below `root` has code, and is no cache or submodule."""
     full_path = os.path.join(root, path)
-    if os.path.basename(path) in _LOCAL_FILES or is_generated_dir(full_path):
+    if os.path.basename(path) in LOCAL_FILES or is_generated_dir(full_path):
         return False
     return not os.path.exists(f"{full_path}/.git") and any(iter_output_files(root, path))
 
@@ -58,9 +58,9 @@ def list_hidden_packages(root: str, tracked: Iterable[str]) -> list[str]:
     return [
         path
         for directory in map(os.path.dirname, manifests)
-        for pattern in _HIDDEN_PACKAGE_GLOBS
+        for pattern in HIDDEN_PACKAGE_GLOBS
         for path in glob.glob(os.path.join(glob.escape(directory), pattern), root_dir=root)
-        if not os.path.basename(path).startswith(_TOOL_DIRS)
+        if not os.path.basename(path).startswith(TOOL_DIRS)
     ]
 
 

@@ -17,7 +17,7 @@ from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
 from waggle.sandbox.withheld import describe_path, format_withheld
 from waggle.state.tasks import Task
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
-from waggle.testrunner.ecosystems.packages.formats import find_format
+from waggle.testrunner.ecosystems.packages.formats import is_manifest
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.worktree.run_dirs import Worktree
 
@@ -64,16 +64,10 @@ def describe_hidden_dependencies(sandbox: Sandbox, commit: str) -> str:
 
 def _read_manifests(sandbox: Sandbox, files: CommitFiles) -> Iterator[tuple[str, str, str]]:
     """Yield the path, directory and text of each manifest."""
-    blobs = {path: entry.blob for path, entry in files.entries.items() if _is_manifest(path)}
+    blobs = {path: entry.blob for path, entry in files.entries.items() if is_manifest(path)}
     contents = read_blobs(sandbox.repository, list(blobs.values()))
     for path, blob in blobs.items():
         yield path, os.path.dirname(path), contents.get(blob, b"").decode(errors="replace")
-
-
-def _is_manifest(path: str) -> bool:
-    if file_format := find_format(path):
-        return not file_format.is_lock
-    return os.path.basename(path) in {"go.work", "pnpm-workspace.yaml"}
 
 
 def _find_user_paths(sandbox: Sandbox, directory: str, text: str) -> Iterator[tuple[str, str]]:

@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 
 from waggle.sandbox import mounts
-from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES
+from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, may_load_without_read
 from waggle.testrunner.ecosystems.project_files import list_parent_dirs
 from waggle.testrunner.runs.ignored_code import (
     is_code,
@@ -96,9 +96,9 @@ class ReadObserver:
     def _is_unread(self, path: str, status: os.stat_result) -> bool:
         if not self._records_reads or status.st_atime_ns != UNREAD_TIME_NS:
             return False
-        # Python does not open a module whose bytecode was copied along with it.
-        bytecode = os.path.join(self._tree.tree, os.path.dirname(path), "__pycache__")
-        return path in self._tracked or not (path.endswith(".py") and os.path.isdir(bytecode))
+        return path in self._tracked or not may_load_without_read(
+            os.path.join(self._tree.tree, path)
+        )
 
     def _find_generated(self, outputs: Iterable[str]) -> frozenset[str]:
         """Return what may be generated among `outputs` and among the user's installed packages."""

@@ -14,6 +14,7 @@ from waggle.testrunner.ecosystems.base import (
     format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.check_tools import RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
@@ -54,6 +55,9 @@ def _list_tests(paths: Iterable[str], read: Callable[[str], str | None]) -> list
 class _Bun(Ecosystem):
     test_globs = ("**/*_spec.[jt]s", "**/*_spec.[jt]sx")
     driver_globs = ("**/bunfig.toml",)
+    ci_patterns = CiPatterns(
+        setup_actions=("oven-sh/setup-bun",), installs=("bun (?:ci|install|i)",)
+    )
     tools = (RunnerTool("bun test", reaches=lambda *_: True),)
     helper_config_pattern = r"bunfig\.toml"
     markers = ("package.json",)

@@ -18,6 +18,7 @@ from waggle.testrunner.ecosystems.base import (
     format_first_path_and_count,
 )
 from waggle.testrunner.ecosystems.check_tools import Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import (
     ARGUMENT_PATTERN,
     STRING_PATTERN,
@@ -50,6 +51,7 @@ class _Deno(Ecosystem):
 
     interpreters = ("deno",)
     markers = ("deno.json", "deno.jsonc")
+    ci_patterns = CiPatterns(setup_actions=("denoland/setup-deno",))
     tools = (
         RunnerTool(
             "deno",

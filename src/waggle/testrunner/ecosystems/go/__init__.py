@@ -18,6 +18,7 @@ from waggle.testrunner.ecosystems.base import (
     TestCommand,
 )
 from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
 from waggle.testrunner.ecosystems.go import canaries
 from waggle.testrunner.ecosystems.go.inputs import GO as INPUTS
@@ -48,6 +49,9 @@ class _Go(Ecosystem):
             base_path.startswith("vendor/") for base_path in base.paths
         )
 
+    ci_patterns = CiPatterns(
+        installs=(r"go install \S+@\S+$", "go mod download"), harmless_options=(("go test", "-v"),)
+    )
     tools = (
         RunnerTool(
             "go|gotestsum|ginkgo",

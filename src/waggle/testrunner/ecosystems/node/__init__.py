@@ -24,6 +24,7 @@ from waggle.testrunner.ecosystems.base import (
     OutputPatterns,
     RunnerSummary,
 )
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import (
     ARGUMENT_PATTERN,
     STRING_PATTERN,
@@ -94,6 +95,23 @@ class _JavaScript(Ecosystem):
         return bool(_RUNNER_CONFIG.search(path) or (is_package_root and _TOOL_CONFIG.search(path)))
 
     interpreters = ("node", "bun", "tsx", "ts-node")
+    ci_patterns = CiPatterns(
+        setup_actions=("pnpm/action-setup",),
+        installs=(
+            "npm ci",
+            "p?npm (?:install|i)",
+            r"yarn(?: --\S+)*$",
+            "yarn install",
+            "corepack enable",
+            "playwright install",
+        ),
+        spellings=(
+            (r"^npx |^\S*node_modules/\.bin/", ""),
+            (r"^(npm|pnpm|yarn) run (?=test|lint|typecheck|build)", r"\1 "),
+        ),
+        harmless_options=(("pnpm", "--no-bail|--no-sort"),),
+        launchers=("(?:pnpm|yarn) exec",),
+    )
     tools = TOOLS
     path_templates = ("{0}.js",)
     helper_config_pattern = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"

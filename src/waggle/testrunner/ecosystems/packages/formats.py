@@ -344,3 +344,10 @@ _ANY_FORMAT = re.compile(
     + "|".join(f"(?P<f{index}>{entry.pattern})" for index, entry in enumerate(_FORMATS))
     + r")\Z"
 )
+
+
+def is_manifest(path: str) -> bool:
+    """Return whether `path` declares dependencies or the members of a workspace."""
+    if file_format := find_format(path):
+        return not file_format.is_lock
+    return posixpath.basename(path) in {"go.work", "pnpm-workspace.yaml"}

@@ -29,6 +29,7 @@ from waggle.testrunner.ecosystems.base import (
     OutputPatterns,
     RunnerSummary,
 )
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.project_files import Project, list_parent_dirs
 from waggle.testrunner.ecosystems.python import detect, manifests, missing_deps, packages
 from waggle.testrunner.ecosystems.python.expected_values import (
@@ -141,6 +142,31 @@ class _Python(Ecosystem):
         return list(filter(None, versions))
 
     interpreters = (r"python[\d.]*",)
+    ci_patterns = CiPatterns(
+        setup_actions=("astral-sh/setup-uv", "snok/install-poetry"),
+        installs=(
+            r"(?:pip3?|pipx|uv (?:pip|tool|python))(?: -\S+)* (?:install|update|add)",
+            "uv sync",
+            "(?:poetry|pdm) install",
+        ),
+        harmless_variables=(
+            "PY_COLORS",
+            "PYTHONUNBUFFERED",
+            "PYTHONDONTWRITEBYTECODE",
+            "PIP_DISABLE_PIP_VERSION_CHECK",
+        ),
+        spellings=(
+            (r"^(?:uv|poetry|pdm|pipenv) run(?: --frozen| --locked| --no-sync)* ", ""),
+            (r"^(?:\S*venv/bin/|\S*/(?=python[\d.]* ))", ""),
+            (r"^python3? (?:\./)?", "python "),
+            (r"^python -m ", ""),
+            (r"^unittest discover\b(?! \w)", "unittest"),
+        ),
+        harmless_options=(
+            ("pytest|unittest", r"-v+|-q+|--verbose|--quiet|--color=\w+|--maxfail=0"),
+        ),
+        launchers=("python", "coverage run(?: -m)?"),
+    )
     tools = TOOLS
     path_templates = ("{0}.py", "{1}.py", "{1}/__main__.py")
     settings_files = ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg")

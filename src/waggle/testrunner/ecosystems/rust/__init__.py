@@ -22,6 +22,7 @@ from waggle.testrunner.ecosystems.check_tools import (
     RunnerTool,
     build_check_mode_pattern,
 )
+from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import ARGUMENT_PATTERN, make_line_based_finder
 from waggle.testrunner.ecosystems.manifests import make_toml_merger
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
@@ -63,6 +64,18 @@ class _Rust(Ecosystem):
     manifest_mergers = ((r"cargo\.toml", _merge_cargo_toml),)
     restore_inline_tests = staticmethod(inline_tests.restore_test_modules)
 
+    ci_patterns = CiPatterns(
+        setup_actions=(
+            "dtolnay/rust-toolchain",
+            "actions-rs/toolchain",
+            "actions-rust-lang/setup-rust-toolchain",
+            "swatinem/rust-cache",
+            "taiki-e/install-action",
+        ),
+        installs=("cargo fetch", "rustup (?:component|target) add"),
+        harmless_variables=("CARGO_TERM_COLOR", "CARGO_INCREMENTAL", "RUST_BACKTRACE"),
+        harmless_options=(("cargo", "-v+|-q|--verbose|--quiet|--offline|--no-fail-fast"),),
+    )
     tools = (
         RunnerTool(
             "cargo",
