@@ -94,10 +94,11 @@ def test_unsettled_step_is_returned_but_does_not_fail(workspace: Workspace, sett
     [
         ("tests = 3\n", "", "line 1"),
         ("", "", "no `tests`"),
+        ('tests = ["true", "echo ok"]\n', "", "no `tests`"),
         (GOOD, "raise SystemExit(3)", "status 3"),
         (f'{GOOD}[services.db]\nstart = "true"\nstop = "true"\nport = 7001\n', "", "not allowed"),
     ],
-    ids=["invalid", "no tests", "crash", "no consent"],
+    ids=["invalid", "no tests", "placeholders", "crash", "no consent"],
 )
 def test_failed_draft_is_kept_aside(
     workspace: Workspace, settings: Path, draft: str, ending: str, reason: str

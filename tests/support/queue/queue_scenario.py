@@ -9,6 +9,7 @@ from tests.support.race.workspace import Workspace
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
 QUESTION = "Which currency?\n<b>EUR</b> or \x1b[31mUSD, " + "given the old invoices " * 8 + "END"
 PROJECT = {
+    ".waggle.toml": 'known_failures = ["*.test_old_bug"]\n',
     "tests/__init__.py": "",
     "export.py": "ROWS = []\n",
     "tests/test_old.py": (

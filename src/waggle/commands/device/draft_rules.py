@@ -8,6 +8,8 @@ from typing import Any
 
 from waggle.commands.settings_file import edit_settings
 from waggle.errors import WaggleError
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.runs.reads import claims_to_run_code
 from waggle.utils.files import decode_text
 from waggle.utils.parsing import parse_toml
 from waggle.workqueue.settings.policy import parse_policy
@@ -41,8 +43,12 @@ def admit_draft(current: bytes, draft: bytes) -> bytes:
             f"a draft may not {' or '.join(forbidden)}",
             "Leave that as it is in the current file. Only the user can change it.",
         )
-    if not after.tests:
-        raise WaggleError("invalid", "the draft has no `tests`", "List the project's checks there.")
+    if not any(claims_to_run_code(test) or is_static_check(test) for test in after.tests):
+        raise WaggleError(
+            "invalid",
+            "the draft has no `tests` that check the code",
+            "List the project's checks there.",
+        )
     return edit_settings(draft, lambda table: table.update(reserved))
 
 

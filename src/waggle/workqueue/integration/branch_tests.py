@@ -127,11 +127,11 @@ class QueueTests:
     def _describe_unexcused_failures(self, tested: TestedTree) -> list[str]:
         """Return the lines that show the error and the way out."""
         names = sorted(self.unexcused)
-        failed = next(
-            run for run in tested.test_runs if run.results and names[0] in run.results.failing
-        )
-        messages = failed.results.messages if failed.results else {}
-        error = messages.get(names[0]) or parse_run_output(failed).error_line
+        error = "none was recorded"
+        for test_run in tested.test_runs:
+            if test_run.results and names[0] in test_run.results.failing:
+                error = test_run.results.messages.get(names[0], "")
+                error = error or parse_run_output(test_run).error_line
         return [
             (
                 f"changes to anything but prose need review, because the target fails "

@@ -42,6 +42,7 @@ from waggle.workqueue.integration.forge_state import (
 )
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
+    NEWER_EXCUSES,
     NEWER_GATE,
     NEWER_RANKING,
     NEWER_TARGETS,
@@ -58,6 +59,7 @@ FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
 """How long a test is listed as flaky after it was last reported."""
 DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
+_VERSION_MARKERS = (NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, NEWER_EXCUSES)
 _NO_CANDIDATES = frozenset[str]()
 
 
@@ -220,7 +222,7 @@ def _load_candidates(
     loaded = {}
     for row in landable:
         approved_at, rejected_at = decisions.get_decision_times(row)
-        review = "" if row.review in {NEWER_GATE, NEWER_RANKING, NEWER_TARGETS} else row.review
+        review = "" if row.review in _VERSION_MARKERS else row.review
         is_from_invited = get_writer_replica(row.author) in enrolled
         verdict = verdicts.get(row.id)
         is_decided = row.id in chosen or (row.worked == 3 and row.at < decided_at.get(row.task, 0))

@@ -33,6 +33,8 @@ NEWER_RANKING = "it needs a newer version of waggle to compare it with the other
 """Like `NEWER_GATE`, for the candidates of a race, which older versions land despite a dispute."""
 NEWER_TARGETS = "it needs a newer version of waggle, which knows the branch that it is for"
 """Like `NEWER_GATE`, in a project with several targets, which older versions do not keep apart."""
+NEWER_EXCUSES = "it needs a newer version of waggle, because failing tests could not check it"
+"""Like `NEWER_GATE`, for a candidate with `unexcused_failures`, which older versions ignore."""
 UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
 
 

@@ -41,7 +41,13 @@ from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.commit_message import build_commit_message, clean_message
 from waggle.workqueue.integration.failure_output import read_failure_output
-from waggle.workqueue.integration.model import NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, AttemptPlan
+from waggle.workqueue.integration.model import (
+    NEWER_EXCUSES,
+    NEWER_GATE,
+    NEWER_RANKING,
+    NEWER_TARGETS,
+    AttemptPlan,
+)
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
@@ -277,6 +283,12 @@ class Delivery:
             return reason
         if self._is_from_forge and (reason := explain_ci_change(file.path for file in changed)):
             return reason
+        return self._select_version_marker(gate_result, commit)
+
+    def _select_version_marker(self, gate_result: GateResult, commit: str) -> str:
+        """Return what keeps older versions from landing the candidate, or "" if they may."""
+        if gate_result.verdict.unexcused_failures:
+            return NEWER_EXCUSES
         if self._has_several_targets:
             return NEWER_TARGETS
         if self.plan.is_race:
@@ -284,7 +296,6 @@ class Delivery:
         change, environments = gate_result.evidence.change, self.context.tests.runner.environments
         is_beyond_old_gate = (
             self.plan.held_for
-            or gate_result.verdict.unexcused_failures
             or change.harness
             or change.opened_tests
             or environments.compute_key(self.base) != environments.compute_key(commit)

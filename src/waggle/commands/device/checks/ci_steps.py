@@ -17,8 +17,6 @@ directory and variables. Write a whole script as `cd DIR && NAME=value bash -e -
 No command matches an action, an unread file, or a step with a value that only CI knows:
 add an equivalent command if there is one, and skip the step with that reason.
 To leave one out, add `"KEY" = "the reason"` below `[skipped]`, with the key in quotes above.
-No command matches a step with a value that only CI knows. If it is a check, run it with a value
-of your own, and also skip its key, with that command as the reason.
 A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a file."""
 
 
