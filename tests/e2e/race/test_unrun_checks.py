@@ -18,7 +18,7 @@ def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
     assert len(proposal["untranslated"]) == 2
     listing = workspace.waggle("doctor", "--quick").out
     assert '"ci.yml/tests/someone/scan"' in listing
-    assert "also skip its key" in listing
+    assert "a value that only CI knows" in listing
     events = workspace.race("--agent", workspace.write_fixer()).events
     assert json.dumps(events).count("does not run 2 steps") == 1
 
