@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from waggle.testrunner.runs import output_parser, results
 from waggle.testrunner.runs.output_parser import parse_summary
 
 OUTPUTS = Path(__file__).parent / "project" / "outputs"
@@ -130,3 +131,13 @@ def test_ruby_and_php_runners(tmp_path: Path, runner: str) -> None:
 def test_duration_is_not_part_of_a_test_name() -> None:
     results = [parse_summary(TAP.format(time)) for time in ("12442.541", "9")]
     assert [result and result.failing for result in results] == [("a.js",), ("a.js",)]
+
+
+def test_first_error_is_that_of_a_failed_test() -> None:
+    passes = "--- PASS: TestGet/InternalError (0.00s)\n" * 20
+    text = f"{passes}\tError:  \tunexpected:\n\t\tno table users\n{passes}"
+    reported = results.TestResults(
+        messages={"TestAdd": "st.go:9 Error: unexpected: no table users"}
+    )
+    output = output_parser.TestOutput(command="go test -v", text=text, results=reported)
+    assert "no table users" in output.quote_first_error()

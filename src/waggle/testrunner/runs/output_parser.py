@@ -145,6 +145,12 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
         )
         reported = next(filter(None, messages), "").strip().partition("\n")[0]
         errors = [number for number, row in enumerate(rows) if reported and reported in row]
+        if not errors:  # a reporter may have joined the lines of its message, or cut off its start
+            errors = [
+                number
+                for number, row in enumerate(rows)
+                if _ERROR_LINE.search(row) and " ".join(row.split()) in reported
+            ]
         for pattern in (_EXCEPTION, _ERROR_LINE):
             errors = errors or [number for number, row in enumerate(rows) if pattern.search(row)]
         end = errors[0] + QUOTED_LINES_MAX // 2 if errors else len(rows)
