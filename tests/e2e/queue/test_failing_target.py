@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from pathlib import Path
 
 from tests.e2e.queue.test_gate import APP, CHECK, TEST, project, write_test
@@ -83,6 +84,16 @@ def test_doctor_accepts_an_ordinary_failure_and_names_unpushed_settings(project)
     assert outcome.status == 0
     assert "known_failures = " in outcome.out
     assert "not pushed to origin/main" in outcome.out
+
+
+def test_doctor_fails_if_the_runner_runs_none_of_the_tests(project):
+    settings = f'tests = ["{sys.executable} -m pytest --collect-only"]\n'
+    project.commit({".waggle.toml": settings})
+    outcome = project.waggle("doctor")
+    assert outcome.status == 8
+    assert "no command reported a test" in outcome.out
+    project.write({".waggle.toml": f"{settings}placeholder_tests = true\n"})
+    assert project.json("doctor")["healthy"]
 
 
 def test_no_agent_starts_if_no_test_starts_unless_a_task_is_the_fix(project):

@@ -140,6 +140,8 @@ def _check_tests(context: Context, config: TestConfig, commit: str) -> Diagnoses
                 raise
             problem = error
         yield from test_reports.report_baseline(tests, problem)
+        if problem is None:
+            yield from test_reports.check_any_test_ran(tests, commit)
 
 
 @contextmanager

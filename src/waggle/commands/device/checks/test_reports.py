@@ -15,6 +15,8 @@ from waggle.commands.device.checks.findings import (
 from waggle.errors import WaggleError
 from waggle.sandbox import withheld
 from waggle.sandbox.base import Sandbox
+from waggle.testrunner.changes.commit_files import CommitFiles
+from waggle.testrunner.ecosystems.inspection.runners import is_named_like_test, is_static_check
 from waggle.testrunner.runs.output_parser import is_assertion_failure
 from waggle.testrunner.runs.runner import TestRun, parse_run_output
 from waggle.testrunner.suites.excuses import find_isolated_failures, get_test_file
@@ -51,6 +53,32 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
         yield make_error(CODE, message, "If a task is the fix: waggle work --allow-failing-target")
     elif warnings := tests.list_baseline_warnings():
         yield make_warning(CODE, "a worker would warn:", "\n".join(warnings))
+
+
+def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:
+    """Fail if `commit` has test files, and its commands pass without running a test.
+
+    An unknown program may run tests without reporting them, so it proves nothing by itself.
+    """
+    runs: list[TestRun] = []
+    for runner in tests.runners:
+        tested = runner.latest_baseline
+        if tested is None or tested.suite.failing or tested.suite.count_tests():
+            return
+        runs += tested.test_runs
+    has_idle_runner = any(parse_run_output(run).uses_test_runner for run in runs)
+    if not (has_idle_runner or all(is_static_check(run.command) for run in runs)):
+        return
+    paths = CommitFiles(tests.test_env.repository, commit).entries
+    test_files = sorted(filter(is_named_like_test, paths))
+    if test_files and not tests.runner.settings.allows_placeholder_tests:
+        yield make_error(
+            CODE,
+            "no command reported a test, although the project has "
+            f"{format_test_names(test_files, NAMES_MAX)}",
+            "Put a command that runs them into `tests` in .waggle.toml. To accept changes without "
+            "them, set `placeholder_tests = true`.",
+        )
 
 
 def _report_command(tests: QueueTests, test_run: TestRun, run: SuiteRun) -> Diagnosis:
