@@ -39,6 +39,7 @@ from waggle.testrunner.runs.output_parser import TestOutput, parse_summary
 from waggle.testrunner.runs.read_observer import ReadObserver
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import ReportingMode
+from waggle.testrunner.runs.reporting.junit import write_start_marker
 from waggle.testrunner.runs.results import TestResults
 from waggle.utils.files import remove_if_present
 from waggle.utils.parsing import InputLimitError
@@ -294,6 +295,7 @@ async def _run_test_command(
         env.sandbox.to_sandbox_path(tree, counters),
     )
     await asyncio.to_thread(observer.start_command)
+    write_start_marker(reporter_env)  # again, or a report that the observer touched would look new
     process_end = await run_in_sandbox(
         env,
         tree,
