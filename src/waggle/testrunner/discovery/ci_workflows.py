@@ -6,6 +6,7 @@ them is evaluated. Whatever is not understood becomes an `unread` step, so nothi
 
 from __future__ import annotations
 
+import glob
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -129,8 +130,16 @@ def _require_at_most(size: int, limit: int) -> None:
 def find_files(project: Project, patterns: Iterable[str]) -> list[str]:
     """Return the paths in `project` that match the glob `patterns`."""
     root = Path(project.root)
-    paths = (path for pattern in patterns if ".." not in pattern for path in root.glob(pattern))
-    return sorted({str(path.relative_to(root)) for path in paths})
+    found: set[str] = set()
+    for pattern in patterns:
+        if ".." in pattern:
+            continue
+        if "**" in pattern:  # unlike `glob`, this does not follow a loop of symbolic links
+            found.update(str(path.relative_to(root)) for path in root.glob(pattern))
+        else:  # and this tolerates a directory that a running build removes
+            paths = glob.glob(pattern, root_dir=root, include_hidden=True)
+            found.update(str(Path(path)) for path in paths)
+    return sorted(found)
 
 
 def as_list(value: object) -> list[Any]:
@@ -251,7 +260,7 @@ def _merge_includes(
                     seen.add(file)
                     included = _read_document(project, file, len(seen))
                     parts.append(_merge_includes(project, included, seen, unread))
-        except (ValueError, OSError, IndexError):  # Path.glob(".") raises the last one
+        except (ValueError, OSError):
             files = []
         if not files or get_nested(include, "rules"):
             unread.append(pattern or " ".join(map(get_text, get_table(include).values())).strip())
