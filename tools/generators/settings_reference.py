@@ -16,7 +16,7 @@ EXCERPTS = (
 
 def generate_settings_reference() -> str:
     """Return the excerpts without their links, which lead nowhere outside the manual."""
-    parts = ["<!-- Generated from the manual by `make generate`. -->"]
+    parts = ["<!-- Written by `make generate` from the manual. -->"]
     for page, start, end in EXCERPTS:
         text = (DOCS / page).read_text(encoding="utf-8")
         parts.append(text[text.index(start) : text.index(end) if end else None].strip())

@@ -76,7 +76,8 @@ class SuiteRunner:
         self.directory = directory
         self.race_task: str | None = None
         """The race whose directory gets the logs, for `clean` to free. It stores no result."""
-        self.reads_stored_results = True
+        self.runs_once = False
+        """Whether it neither uses a stored result nor repeats a failing test."""
         self.latest_baseline: TestedTree | None = None
         """The baseline that ran last, even if it has been forgotten as unusable."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
@@ -153,7 +154,7 @@ class SuiteRunner:
         if notes in self._tested:
             self._tested.move_to_end(notes)
             return self._tested[notes]
-        if not self.reads_stored_results:
+        if self.runs_once:
             return None
         stored = baselines.load_baseline(self.space, notes)
         if not stored or any(result.exit for result in stored.values()):
@@ -279,7 +280,7 @@ class SuiteRunner:
 
         `scope` names the test files that the run was limited to.
         """
-        if not first.suite.failing:
+        if self.runs_once or not first.suite.failing:
             return first
         known = frozenset(known_flaky.load_flaky_tests(self.space))
         expectation = replace(expectation or flaky.Expectation(), known_flaky=known)

@@ -157,7 +157,7 @@ def _open_tests(
         tests = build_queue_tests(context.space, test_env, config.settings, directory, on_setup)
         for runner in tests.runners:
             runner.race_task = LOGS
-            runner.reads_stored_results = False
+            runner.runs_once = True
         yield tests
     finally:
         run_dirs.remove_run_dir(parent)
