@@ -97,7 +97,14 @@ def judge_in_work(entry: Entry) -> str:
                 f"--depends={trial.run_waggle(launch, 'task', 'add', 'test more')['task']['id']}"
             )
         trial.run_waggle(launch, "task", "add", "repair add", *depends)
-        trial.run_waggle(launch, "work", "--no-reviewer", *trial.options, expected="branch")
+        trial.run_waggle(
+            launch,
+            "work",
+            "--no-reviewer",
+            "--allow-failing-target",
+            *trial.options,
+            expected="branch",
+        )
         branch = trial.run_waggle(launch, "next")
     (task,) = (
         item for item in branch["results"] + branch["tasks"] if item["title"] == "repair add"
