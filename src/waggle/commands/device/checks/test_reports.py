@@ -18,6 +18,7 @@ from waggle.sandbox.base import Sandbox
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.ecosystems.inspection.runners import is_named_like_test, is_static_check
 from waggle.testrunner.runs.output_parser import is_assertion_failure
+from waggle.testrunner.runs.reads import has_source_suffix
 from waggle.testrunner.runs.runner import TestRun, parse_run_output
 from waggle.testrunner.suites.excuses import find_isolated_failures, get_test_file
 from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
@@ -70,7 +71,9 @@ def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:
     if not (has_idle_runner or all(is_static_check(run.command) for run in runs)):
         return
     paths = CommitFiles(tests.test_env.repository, commit).entries
-    test_files = sorted(filter(is_named_like_test, paths))
+    test_files = sorted(
+        path for path in paths if has_source_suffix(path) and is_named_like_test(path)
+    )
     if test_files and not tests.runner.settings.allows_placeholder_tests:
         yield make_error(
             CODE,
