@@ -12,6 +12,7 @@ companion           runs a forge's reconciler beside the agents
 effect_rounds       runs this device's effects beside the agents
 worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
+task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
 idle_refresh        skips a rebuild of the branches that would change nothing
 auto_archive        archives the logs of retired workers after a sync

@@ -21,7 +21,6 @@ from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.reviews.answer_vote import AnswerJury
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
-from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
@@ -42,7 +41,6 @@ from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.files import list_dir_if_present
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
@@ -51,11 +49,9 @@ from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passin
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
+from waggle.workqueue.workers.task_dirs import TASK_DIR_CHARS
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
-from waggle.worktree import run_dirs
 
-TASK_DIR_CHARS = 16
-"""The length of the task id prefix that names the directory of its attempts."""
 REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
 JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
@@ -462,14 +458,3 @@ def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
     return ForgeRevision(
         task=plan.task, slot=slot, candidate=plan.revises, feedback=keys, start=plan.shared_commit
     )
-
-
-def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:
-    """Remove the directories of finished tasks, unless they hold files that no candidate has."""
-    for task in finished_tasks:
-        path = os.path.join(directory, task[:TASK_DIR_CHARS])
-        if not any(
-            uncaptured_files.read_uncaptured_work(os.path.join(path, name))
-            for name in list_dir_if_present(path)
-        ):
-            run_dirs.remove_run_dir(path)

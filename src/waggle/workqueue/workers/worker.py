@@ -31,7 +31,7 @@ from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
-from waggle.workqueue.workers.task_runner import remove_task_dirs
+from waggle.workqueue.workers.task_dirs import remove_task_dirs
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import (

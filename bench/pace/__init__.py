@@ -1,0 +1,1 @@
+"""Whether agents wait for waggle; see docs/benchmarks/pace.md."""
