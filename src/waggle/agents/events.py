@@ -58,6 +58,7 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
 PHASE_BY_EVENT: dict[EventName, WorkPhase] = {
     "planned": "setup",
     "started": "agent",
+    "waiting": "waiting",
     "checking": "tests",
     "reviewing": "review",
 }

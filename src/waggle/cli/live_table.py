@@ -195,7 +195,7 @@ class QueueTable(LiveTable):
             self.rows.pop(key, None)
         elif event.event == "stopped":
             self.rows = {other: row for other, row in self.rows.items() if other[0] != event.task}
-        elif phase := PHASE_BY_EVENT.get(event.event):
+        elif event.slot and (phase := PHASE_BY_EVENT.get(event.event)):
             row = self.rows.setdefault(key, RunRow(event.agent or ""))
             row.task = f"{shorten_id(event.task)} {event.title}"
             row.state, row.activity = PHASE_LABELS[phase], ""

@@ -24,7 +24,7 @@ usage limit or a login), and a resumed race restarts it.
 """
 RunStatus = Literal[EndStatus, "unfinished"]
 """An end status, or `unfinished` for a run that has not ended."""
-WorkPhase = Literal["setup", "agent", "tests", "review"]
+WorkPhase = Literal["setup", "agent", "waiting", "tests", "review"]
 
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -104,11 +104,13 @@ class RunPhase(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
     slot: Annotated[int, Meta(ge=1, le=9999)]
-    phase: Literal[WorkPhase, "over", "alive"]
+    phase: Literal["setup", "agent", "tests", "review", "over", "alive"]
     """`over` follows the tests of a race, which run after the run's end is recorded.
 
     `alive` is a race's heartbeat: the run is still in its last phase.
     """
+    waits: bool = False
+    """Whether its tests have yet to start. The view calls that phase `waiting`."""
 
 
 class Run(Struct, frozen=True, kw_only=True):
@@ -152,7 +154,7 @@ class RunFold:
     """The fold of runs: the first plan and the latest end and usage of each run."""
 
     name = "runs"
-    version = 6
+    version = 7
     kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
@@ -198,7 +200,8 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
                      body.finished and msgspec.json.encode(body.finished).decode(), entry.at),
                 )  # fmt: skip
             elif isinstance(body, RunPhase):
-                row = body.task, entry.replica, body.slot, body.phase, entry.at
+                phase = "waiting" if body.waits else body.phase
+                row = body.task, entry.replica, body.slot, phase, entry.at
                 tables.db.execute(_UPSERT_PHASE, row)
             elif isinstance(body, RunUsage):
                 amounts = body.tokens, body.cost_microusd, body.unpriced_tokens
@@ -330,6 +333,21 @@ def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str
         (task,),
     )
     return [(*row[:2], msgspec.json.decode(row[2], type=FinishedWork)) for row in rows]
+
+
+def filter_unjudged_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` with a submitted change whose verdict is missing.
+
+    A change does not count once another run of its task has been planned.
+    """
+    rows = db.execute(
+        """SELECT task FROM json_each(?) JOIN run_phase h ON h.task = value
+        LEFT JOIN run_end e USING (task, replica, slot)
+        WHERE phase IN ('waiting', 'tests') AND (e.status IS NULL OR e.finished IS NOT NULL)
+          AND NOT EXISTS(SELECT 1 FROM run_plan p WHERE p.task = h.task AND p.at > h.at)""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
 
 
 def has_paused_run(db: sqlite3.Connection) -> bool:

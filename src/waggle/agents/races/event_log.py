@@ -54,7 +54,10 @@ def wrap_with_event_log(
         # A resumed race also announces the runs that have already ended.
         elif phase and phase != phases.get((event.task, slot)) and event.status in {None, "paused"}:
             phases[event.task, slot] = phase
-            body = RunPhase(task=event.task, slot=slot, phase=phase)
+            if phase == "waiting":
+                body = RunPhase(task=event.task, slot=slot, phase="tests", waits=True)
+            else:
+                body = RunPhase(task=event.task, slot=slot, phase=phase)
             with contextlib.suppress(WaggleError):  # on a full disk, the agent matters more
                 space.append(Draft(body=body), Agent(name=event.agent or "waggle"))
 

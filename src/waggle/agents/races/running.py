@@ -23,6 +23,7 @@ RACE_SILENCE_MS_MAX = 15 * 60 * 1000
 PHASE_LABELS = {
     "setup": "in setup",
     "agent": "working",
+    "waiting": "waiting for tests",
     "tests": "testing",
     "review": "with the reviewer",
 }

@@ -199,6 +199,8 @@ class _LaneBuilder:
             case "ended":
                 self.lane = msgspec.structs.replace(self.lane, status=event.status)
                 self.enter_phase("done", at_ms)
+            case "waiting":
+                self.enter_phase("waits", at_ms)
             case "checking":
                 self.lane = msgspec.structs.replace(
                     self.lane, passed=None, tests=None, is_good=None

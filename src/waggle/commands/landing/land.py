@@ -245,7 +245,7 @@ def land(
         if has_forge_tasks(context.space.refresh_view())
         else None
     )
-    snapshot = _take_tested_snapshot(context, onto, skips_forge_tasks=True)
+    snapshot = _take_tested_snapshot(context, onto, moves_target=True)
     report = _build_empty_report(snapshot)
     notices = snapshot.list_notices()
     if snapshot.branch.commits:
@@ -322,18 +322,20 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
     )
 
 
-def _take_tested_snapshot(
-    context: Context, onto: str, *, skips_forge_tasks: bool = False
-) -> Snapshot:
+def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = False) -> Snapshot:
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto)
-        return snapshot.for_landing() if skips_forge_tasks else snapshot
+        return snapshot.for_landing() if moves_target else snapshot
+
+    def may_be_behind(tested: str, current: str) -> bool:
+        return not moves_target and Git(context.repository.git_dir).is_ancestor(tested, current)
 
     return landing_plan.take_tested_snapshot(
         refresh=refresh,
         load_settings=partial(load_or_create_work_settings, context, onto),
         run_tests=partial(_run_and_record_tests, context),
         sync=lambda: sync_and_get_next_delay(context, {}),
+        may_be_behind=may_be_behind,
     )
 
 
@@ -344,9 +346,10 @@ def _run_and_record_tests(
 
     async def test_tip() -> TreeCheck:
         tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
+        candidates = format_count(len(prefix.candidates), "candidate")
+        context.emit("testing", f"{candidates} on the branch")
         return await tests.run_on_branch(prefix)
 
-    context.emit("testing", f"{format_count(len(prefix.candidates), 'candidate')} on the branch")
     check = context.run_async(test_tip())
     context.space.append(Draft(body=check), context.agent)
     return check

@@ -25,7 +25,7 @@ from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
-from waggle.state.runs import list_race_tasks
+from waggle.state.runs import filter_unjudged_tasks, list_race_tasks
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_count,
@@ -211,6 +211,8 @@ def _build_task_status_model(
         reason = "; ".join(agents) or format_writer(reason, space.replica)
         if scheduled.progress:
             reason += f"; {scheduled.progress}"
+    elif scheduled.state == "ready" and filter_unjudged_tasks(space.refresh_view(), [task]):
+        reason = "its agent has finished; `waggle work` judges the change"
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
     elif scheduled.state == "waiting" and not reason:

@@ -46,6 +46,8 @@ async def build_tests_and_run_baseline(
     config = resolve_test_config(context, reuse_saved_options(context, settings), target_commit)
     test_env = build_environment(context, config, runs_queue_branch=True)
     tests = build_tests(context, test_env, config.settings, directory)
+    if not tests.has_result_for(target_commit):
+        context.emit("testing", f"the target at {target_commit[:12]}, which has no baseline yet")
     context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests
 

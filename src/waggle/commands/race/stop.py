@@ -24,6 +24,7 @@ _FINISHED = "had already finished, so its work is still tested and may land"
 _OUTCOMES = {
     "setup": "will not start",
     "agent": "was stopped; its work so far is saved",
+    "waiting": _FINISHED,
     "tests": _FINISHED,
     "review": _FINISHED,
 }

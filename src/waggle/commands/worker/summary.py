@@ -117,6 +117,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Tasks that a person has stopped; `why` says how to continue them."""
     attempting: list[WaitingTask] = msgspec.field(default_factory=list)
     """Tasks with several attempts that are not decided yet; `why` says how many were made."""
+    unjudged: tuple[str, ...] = ()
+    """The ready tasks whose agent had finished when its worker stopped."""
 
 
 Morning = QueueSummary  # the released name
@@ -151,6 +153,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         runs.list_race_tasks(db), states, {task.task for task in results}
     )
 
+    ready = [task for task, state in states.items() if state == "ready"]
     tested_on = cached.tested_on if cached.tested and cached.tips else ()
 
     def select_by_state(state: str) -> list[WaitingTask]:
@@ -168,6 +171,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
             for task, item in shown.items()
             if item.progress
         ],
+        unjudged=tuple(sorted(runs.filter_unjudged_tasks(db, ready))),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         failed=select_by_state("failed"),
@@ -294,7 +298,9 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
     states = {**(Counter(summary.counts) - Counter(summary.race_counts)), "held": len(summary.held)}
     states["waiting"] = states.get("waiting", 0) - len(summary.held)
-    names = ("ready", "running", "waiting", "held", "stopped", "done")
+    states["ready"] = states.get("ready", 0) - len(summary.unjudged)
+    states["unjudged"] = len(summary.unjudged)
+    names = ("ready", "running", "unjudged", "waiting", "held", "stopped", "done")
     counts = [f"{states[name]} {name}" for name in names if states.get(name)]
     price = (
         f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
@@ -304,6 +310,9 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     yield (
         f"queue    {', '.join(counts) or 'nothing is left for agents'}{price}, as of {summary.seen}"
     )
+    if summary.unjudged:
+        finished = format_count(len(summary.unjudged), "finished change")
+        yield f"  waiting for tests or review: {finished}; `waggle work` continues there"
     for agent in summary.resting[:ROWS_MAX]:
         until = f" until {agent.until}" if agent.until else ""
         yield f"paused   {agent.name}{until}: {sanitize_line(agent.why, len(agent.why))}"

@@ -54,7 +54,7 @@ def find_next_bisect_step(
 def find_base_index(
     trees: Sequence[str], branch: Branch, queue_state: QueueState, task: QueuedTask | None
 ) -> int | None:
-    """Return the length of the longest passing prefix that contains the task's dependencies.
+    """Return the length of the longest usable prefix that contains the task's dependencies.
 
     Return None if more of the branch must be tested first. The prefix never contains a change that
     is being reverted. If an earlier candidate of the task conflicted, it includes the conflicting
@@ -68,9 +68,19 @@ def find_base_index(
     lowest = max(1 if branch.reverted else 0, branch.rebase_depths.get(task.id, 0) if task else 0)
     candidates = [item.candidate for item in branch.commits]
     required &= {*candidates}  # the others are already in the target
-    for index in range(len(trees) - 1, lowest - 1, -1):
-        if not required <= {*candidates[:index]}:
-            return None
-        if trees[index] in queue_state.passing:
+    index = _measure_usable_prefix(trees, branch, queue_state)
+    if index < lowest or not required <= {*candidates[:index]}:
+        return None
+    return index
+
+
+def _measure_usable_prefix(trees: Sequence[str], branch: Branch, queue_state: QueueState) -> int:
+    """Return the length of the longest prefix that has passed, or that nothing puts in doubt."""
+    passed = max((n for n, tree in enumerate(trees) if tree in queue_state.passing), default=0)
+    if not queue_state.failing.isdisjoint(trees[passed + 1 :]):
+        return passed  # any of the later commits may be the culprit
+    for index, commit in enumerate(branch.commits[passed:], passed):
+        candidate = queue_state.candidates.get(commit.candidate or "")
+        if candidate is None or candidate.blame:  # a revert has no verdict
             return index
-    return None
+    return len(branch.commits)

@@ -65,6 +65,15 @@ def _covers_skip(queued: QueuedCandidate, name: str) -> bool:
     )
 
 
+def judge_branch_trees(queue_state: QueueState, branch: Branch, trees: Sequence[str]) -> QueueState:
+    """Return `queue_state` with the test results as they count for the `trees` of `branch`."""
+    target = {trees[0]}  # its failures are not blamed on any candidate
+    queue_state = replace(
+        queue_state, passing=queue_state.passing | target, failing=queue_state.failing - target
+    )
+    return fail_trees_with_too_few_tests(queue_state, branch, trees)
+
+
 def fail_trees_with_too_few_tests(
     queue_state: QueueState, branch: Branch, trees: Sequence[str]
 ) -> QueueState:

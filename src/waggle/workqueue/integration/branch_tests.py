@@ -64,6 +64,9 @@ class QueueTests:
         self._blocker_warnings: list[str] = []
         self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
+        self._baseline_changed = asyncio.Condition()
+        self.latest_target = ""
+        """Where a worker last saw the target. Agents may start there before its baseline."""
 
     @property
     def test_env(self) -> TestEnvironment:
@@ -89,6 +92,25 @@ class QueueTests:
         await self._extended[combined].establish_baseline(self.onto)
         return self._extended[combined]
 
+    def follow_target(self, commit: str) -> None:
+        """Note that the target is at `commit`, whose baseline the caller is going to establish."""
+        self.latest_target = self.runner.environments.target = commit
+
+    def has_baseline_for(self, base: str) -> bool:
+        """Return whether the baseline covers every commit of the target that `base` contains."""
+        if self.latest_target in {"", self.onto}:
+            return True
+        if not self.onto:
+            return False
+        repository = self.runner.space.repository
+        covered = commits.find_merge_base(repository, self.onto, base)
+        return covered == commits.find_merge_base(repository, self.latest_target, base)
+
+    async def wait_for_baseline(self, base: str) -> None:
+        """Wait until a change that is based on `base` can be judged."""
+        async with self._baseline_changed:
+            await self._baseline_changed.wait_for(lambda: self.has_baseline_for(base))
+
     async def establish_baseline(self, onto: str) -> TreeCheck:
         """Make the target's commit `onto` the baseline, and return the record of its tests.
 
@@ -112,6 +134,8 @@ class QueueTests:
             ):
                 raise _build_collapse_error(previous_count, tested)
             self.onto, self.baseline = onto, tested.suite
+        async with self._baseline_changed:
+            self._baseline_changed.notify_all()
         return self.build_tree_check_entry(onto, tested, passes=True)
 
     async def _run_baseline(self, onto: str) -> TestedTree:
@@ -177,6 +201,18 @@ class QueueTests:
             )
             warnings.append(f"{amount} already failing on the target will be ignored: {names}")
         return warnings
+
+    async def check_start_commit(self, prefix: BranchPrefix) -> TreeCheck | None:
+        """Run the tests that a verdict needs of its base, which is the tip of `prefix`.
+
+        Return None if they pass. Otherwise test it as a branch, and return the record of that.
+        """
+        runner = self.runner
+        baseline = (await runner.test_commit(prefix.onto, "base")).suite
+        tested = await _test_tip(runner, baseline, prefix)
+        if _is_failed_or_invalid_run(baseline, tested.suite, runner.settings.excuses):
+            return await self.run_on_branch(prefix)
+        return None
 
     async def run_on_branch(self, prefix: BranchPrefix) -> TreeCheck:
         """Test the tip of `prefix` as it is, and return the record of its tree.

@@ -46,11 +46,13 @@ def take_tested_snapshot(
     load_settings: Callable[[], WorkSettings],
     run_tests: RunTests,
     sync: Callable[[], object],
+    may_be_behind: Callable[[str, str], bool],
 ) -> Snapshot:
     """Return a snapshot whose branch may land, testing it first if necessary.
 
     `refresh` takes a snapshot, which may add tests to the settings. Raise `failed` if the branch
-    may not land, and `busy` if it changed while the tests ran.
+    may not land, and `busy` if it changed while the tests ran. `may_be_behind` says whether
+    the branch is still of use after the target has moved from one commit to another.
     """
     snapshot = refresh()
     _require_unblocked_branch(snapshot)
@@ -64,10 +66,24 @@ def take_tested_snapshot(
     _require_unblocked_branch(fresh)
     if fresh.is_cleared_to_land:
         return fresh
+    if fresh.target.commit != snapshot.target.commit:
+        earlier = fresh.with_earlier_target(snapshot)
+        if (
+            earlier
+            and earlier.is_cleared_to_land
+            and may_be_behind(earlier.target.commit, fresh.target.commit)
+        ):
+            return earlier
+        name = fresh.target.name
+        raise WaggleError(
+            "busy",
+            f"nothing landed: {name} moved to {fresh.target.commit[:12]} while the tests ran",
+            f"Run the command again. {explain_moving_target(name)}",
+        )
     if fresh.tip != snapshot.tip:
         raise WaggleError(
             "busy",
-            f"nothing landed: {fresh.target.name} or the queue changed while the tests ran",
+            "nothing landed: the queue changed while the tests ran",
             "Run the command again to test the current branch.",
         )
     raise WaggleError(
@@ -75,6 +91,15 @@ def take_tested_snapshot(
         "nothing landed: the branch runs fewer tests than expected from the target and its "
         "candidates",
         _FIND_CULPRIT_HINT,
+    )
+
+
+def explain_moving_target(name: str) -> str:
+    """Return what a landing waits for while others push to the target `name`."""
+    return (
+        f"Only a tested tree lands, so landing waits until {name} stays unchanged for two test "
+        "runs: its own and that of the branch. `waggle land --as NAME` pushes a branch for a pull "
+        "request without waiting for that."
     )
 
 

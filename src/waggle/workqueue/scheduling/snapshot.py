@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from waggle.merge.tree_merge import MergeCache
 from waggle.space import LocalSpace
 from waggle.workqueue.integration import refs
-from waggle.workqueue.integration.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
+from waggle.workqueue.integration.blame import judge_branch_trees, mark_blamed_candidates
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
@@ -82,6 +82,19 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         """Return this snapshot with `waggle/review` in place of `waggle/next`."""
         return replace(
             self, branch=self.review_branch, tips=self.review_tips, trees=self.review_trees
+        )
+
+    def with_earlier_target(self, earlier: Snapshot) -> Snapshot | None:
+        """Return the branches of `earlier` with today's results; None if their changes differ."""
+        if (
+            earlier.branch.candidates != self.branch.candidates
+            or earlier.review_branch.candidates != self.review_branch.candidates
+            or earlier.branch.reverted != self.branch.reverted
+        ):
+            return None
+        queue = judge_branch_trees(self.queue, earlier.review_branch, earlier.review_trees)
+        return replace(
+            earlier, queue=queue, already_failing=queue.excused.get(earlier.trees[-1], ())
         )
 
     @property
@@ -181,13 +194,7 @@ def _build_snapshot(
     tips = (target_branch.commit, *(item.commit for item in written))
     trees = (target_tree, *(item.tree for item in written))
     next_index = len(accepted.commits)
-    # Failures on the target itself are not blamed on any candidate.
-    queue_state = replace(
-        queue_state,
-        passing=queue_state.passing | {target_tree},
-        failing=queue_state.failing - {target_tree},
-    )
-    queue_state = fail_trees_with_too_few_tests(queue_state, with_review, trees)
+    queue_state = judge_branch_trees(queue_state, with_review, trees)
     return Snapshot(
         queue=queue_state,
         target=target_branch,

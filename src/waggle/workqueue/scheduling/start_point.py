@@ -7,16 +7,19 @@ from msgspec.structs import replace
 
 from waggle.workqueue.integration.bisection import find_base_index
 from waggle.workqueue.integration.merge_order import list_prerequisites
+from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_task_sort_key
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 class StartPoint(Struct, frozen=True):
-    """A tested commit of `waggle/next` or `waggle/review`."""
+    """A commit of `waggle/next` or `waggle/review`."""
 
     commit: str
     held_for: tuple[str, ...] = ()
     """Tasks in review that must be approved before a candidate made on this commit lands."""
+    untested: BranchPrefix | None = None
+    """The accepted candidates that it consists of, unless they have passed the tests together."""
 
 
 def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint | None:
@@ -47,8 +50,10 @@ def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint
     )
     if index is None:
         return None
+    needs_test = view.trees[index] not in queue_state.passing and not task.wants_answer
+    untested = view.get_prefix(index) if needs_test else None
     if not is_retry:
-        return StartPoint(view.tips[index], old.held_for if old else ())
+        return StartPoint(view.tips[index], old.held_for if old else (), untested)
     merged = [queue_state.candidates.get(commit.candidate or "") for commit in view.branch.commits]
     later_tasks = (queue_state.tasks[candidate.task] for candidate in merged[index:] if candidate)
     if any(get_task_sort_key(other) < get_task_sort_key(task) for other in later_tasks):
@@ -56,4 +61,4 @@ def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint
     held_for = (
         candidate.task for candidate in merged[:index] if candidate and candidate.awaits_review
     )
-    return StartPoint(view.tips[index], tuple(held_for))
+    return StartPoint(view.tips[index], tuple(held_for), untested)

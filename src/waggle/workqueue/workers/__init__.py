@@ -3,6 +3,7 @@
 worker              takes tasks, runs attempts and lands their candidates
 task_starter        picks and claims its next task
 running_attempts    the slots, claims and errors of a worker's attempts
+ordered_slots       tests the oldest attempt first
 background          jobs whose exceptions must not be lost
 worker_setup        a worker's options and dependencies
 start_conditions    whether a worker may start agents, and on which tasks
@@ -18,6 +19,7 @@ idle_refresh        skips a rebuild of the branches that would change nothing
 auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge
 branch_gate         keeps the branch tested
+target_pace         notices a target that moves faster than its tests run
 claim_order         which worker gets a task that several have claimed
 tree_claims         lets only one device test each of its trees
 """

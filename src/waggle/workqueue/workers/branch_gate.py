@@ -33,9 +33,11 @@ from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION, QueueState
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.landing.landing import HookRejectedError, land_commits
+from waggle.workqueue.landing.landing_plan import explain_moving_target
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background
+from waggle.workqueue.workers.target_pace import TargetPace
 from waggle.workqueue.workers.tree_claims import TreeClaims
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -121,6 +123,10 @@ class BranchTester:
         self._context = context
         self._notify = notify
         self._wakeup = wakeup
+        self._pace = TargetPace(space.repository)
+        self._due_baselines: dict[QueueTests, Snapshot] = {}
+        """The target to test with each configuration. Running attempts may have an older one."""
+        self.has_first_baseline = False
 
     @property
     def is_idle(self) -> bool:
@@ -142,28 +148,53 @@ class BranchTester:
                 return f"task {shorten_id(task)}: {snapshot.list_notices()[task]}"
         return None
 
-    async def update_baseline(self, snapshot: Snapshot) -> None:
+    async def follow_target(self, snapshot: Snapshot) -> None:
+        """Run the first baseline, and leave later ones to `test_or_land`."""
+        self.tests.follow_target(snapshot.target.commit)
+        if self.has_first_baseline:
+            self._due_baselines[self.tests] = snapshot
+        else:
+            await self._update_baseline(self.tests, snapshot)
+            self.has_first_baseline = True
+
+    def _find_due_baseline(self) -> tuple[QueueTests, Snapshot] | None:
+        """Return the oldest configuration whose baseline is outdated, while no job is running."""
+        self._due_baselines = {
+            tests: snapshot
+            for tests, snapshot in self._due_baselines.items()
+            if tests.onto != snapshot.target.commit
+        }
+        return next(iter(self._due_baselines.items()), None)
+
+    async def _update_baseline(self, tests: QueueTests, snapshot: Snapshot) -> None:
         """Run the baseline tests on a new target. Raise `environment` if they cannot run."""
-        if self.tests.onto == snapshot.target.commit:
-            return
-        if not self.tests.has_result_for(snapshot.target.commit):
-            target = snapshot.target
+        target = snapshot.target
+        if not tests.has_result_for(target.commit):
             branch = f"{target.remote}/{target.name}" if target.remote else target.name
             self._notify("target", f"running the baseline tests on {branch}")
-        warned = self.tests.list_baseline_warnings()
-        check = await self.tests.establish_baseline(snapshot.target.commit)
+        warned = tests.list_baseline_warnings()
+        try:
+            check = await tests.establish_baseline(target.commit)
+        finally:
+            self._wakeup.set()
         recorded = {
             (previous.tree, previous.ran, previous.failing)
             for previous in self._read_local_checks(snapshot)
         }
         is_new = (check.tree, check.ran, check.failing) not in recorded
         was_upgraded = self.space.replica in list_replicas_with_older_rules(self.space.view.db, 0)
-        if was_upgraded or (self.tests.branch_commands and is_new):
+        if was_upgraded or (tests.branch_commands and is_new):
             self.space.append(Draft(body=check), self.by)
-            self._wakeup.set()
-        for warning in self.tests.list_baseline_warnings():
+        for warning in tests.list_baseline_warnings():
             if warning not in warned:
                 self._notify("warning", warning)
+
+    def find_testable_branch(self, snapshot: Snapshot) -> Snapshot | None:
+        """Return the branch on the target that has the baseline; None until that is updated."""
+        if not self.has_first_baseline or self.tests.onto == snapshot.target.commit:
+            return snapshot
+        earlier = self._pace.find_earlier_branch(snapshot)
+        return earlier if earlier and earlier.target.commit == self.tests.onto else None
 
     def test_or_land(
         self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
@@ -176,10 +207,29 @@ class BranchTester:
         if self.active_job is not None:
             if not self.active_job.done():
                 return
-            self.active_job.result()
-            self.active_job = None
+            self._collect_finished_job(self.active_job, snapshot)
             if self._wakeup.is_set():  # `snapshot` may predate the job's outcome
                 return
+        if testable := self.find_testable_branch(snapshot):
+            self._pace.tested = testable
+            self._advance_branch(testable, environ if testable is snapshot else None, urgency)
+        if self.active_job is None and (due := self._find_due_baseline()):
+            tests, self._pace.tested = due
+            self.active_job = asyncio.create_task(self._update_baseline(tests, self._pace.tested))
+
+    def _collect_finished_job(self, job: asyncio.Task[None], snapshot: Snapshot) -> None:
+        self.active_job = None
+        job.result()
+        self._pace.record_finished_run(snapshot)
+        if self._pace.is_too_fast and snapshot.branch.commits:
+            name = snapshot.target.name
+            self._warn_once(
+                f"{name} keeps moving while the tests run. {explain_moving_target(name)}"
+            )
+
+    def _advance_branch(
+        self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
+    ) -> None:
         if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
         elif environ is None or not self._advance_landing(
@@ -344,7 +394,7 @@ class BranchTester:
             tree=tree,
             failing=failing[:FAILING_MAX],
             gate=GATE_VERSION,
-            onto=find_latest_non_queue_commit(self.space.repository, snapshot.target.commit),
+            onto=find_latest_non_queue_commit(self.space.repository, self.tests.latest_target),
         )
         self.space.append(Draft(body=body), self.by)
         message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"

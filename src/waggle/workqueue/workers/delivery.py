@@ -6,9 +6,11 @@ The candidate is judged before it is published, so every device learns both at t
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import tempfile
 from collections.abc import Callable, Sequence
+from functools import cache, partial
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -54,6 +56,9 @@ from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.worktree import commits
 from waggle.worktree.diff import is_same_change
 
+HoldTestSlot = Callable[[Callable[[], None]], contextlib.AbstractAsyncContextManager[object]]
+"""Waits until a change may be tested, and first calls its argument if it has to wait."""
+
 
 class ReviewPolicy(Struct, frozen=True, kw_only=True):
     """Who reviews a worker's candidates."""
@@ -87,7 +92,15 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
 class Delivery:
     """Judges and publishes the candidate of one run."""
 
-    def __init__(self, context: DeliveryContext, task: Task, run: Run, plan: AttemptPlan) -> None:
+    def __init__(
+        self,
+        context: DeliveryContext,
+        task: Task,
+        run: Run,
+        plan: AttemptPlan,
+        hold_test_slot: HoldTestSlot = contextlib.nullcontext,
+    ) -> None:
+        self._hold_test_slot = hold_test_slot
         self.context = context
         self.space = context.space
         self.task = task
@@ -109,18 +122,22 @@ class Delivery:
             self.context.publishing.discard((self.task.id, self.run.slot))
 
     async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
-        self._emit("checking")
         message = submission.claims.message or self.plan.message or None
         submission = replace(submission, claims=replace(submission.claims, message=message))
-        tests = await self.context.tests.with_extra_commands(self.task.body.tests)
-        origin = self._build_origin(submission)
-        judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
-        gate_result = judgement.gate
-        if _may_land(gate_result.verdict) and (refusal := await self._try_push(submission.commit)):
-            # No other device could test or land it, nor any candidate that builds on it.
-            gate_result = to_rejected_result(self.space, gate_result, refusal)
-        if _may_land(gate_result.verdict):
-            gate_result, submission = await self._run_hooks(gate_result, submission)
+        report_wait = cache(partial(self._emit, "waiting", message="for its tests to start"))
+        async with self._hold_test_slot(report_wait):  # the reviewer needs none
+            self._emit("checking")
+            tests = await self.context.tests.with_extra_commands(self.task.body.tests)
+            origin = self._build_origin(submission)
+            judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
+            gate_result = judgement.gate
+            if _may_land(gate_result.verdict) and (
+                refusal := await self._try_push(submission.commit)
+            ):
+                # No other device could test or land it, nor any candidate that builds on it.
+                gate_result = to_rejected_result(self.space, gate_result, refusal)
+            if _may_land(gate_result.verdict):
+                gate_result, submission = await self._run_hooks(gate_result, submission)
         vote = await self._request_review(gate_result, submission.commit)
         if vote is not None:
             gate_result = self._apply_vote(gate_result, vote)

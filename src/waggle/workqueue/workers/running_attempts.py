@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Sequence
+import contextlib
+import itertools
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.errors import WaggleError
-from waggle.workqueue.integration.model import AttemptPlan
+from waggle.space import Draft
+from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
 from waggle.workqueue.scheduling.scheduler import get_dependency_candidates
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background, to_waggle_error
+from waggle.workqueue.workers.ordered_slots import OrderedSlots
 from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -32,7 +36,43 @@ class RunningAttempt(Struct):
     progress: AttemptProgress
     attempts: AttemptContext
     """The context that it was started with. The target's policy may have changed since."""
+    base_checked: asyncio.Event
     stopped: bool = False
+
+
+class _TestTurn(Struct):
+    """When the changes under one claim are tested: after their base, and after older attempts."""
+
+    attempts: AttemptContext
+    base: str
+    untested: BranchPrefix | None
+    slots: OrderedSlots
+    rank: int
+    base_checked: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def check_base(self) -> bool:
+        """Wait for the results that a verdict starts from. Return False if the base is broken."""
+        tests = self.attempts.delivery.tests
+        check = None
+        try:
+            await tests.wait_for_baseline(self.base)
+            if self.untested:
+                async with self.slots.hold(self.rank):
+                    with contextlib.suppress(WaggleError):  # the verdict repeats and reports it
+                        check = await tests.check_start_commit(self.untested)
+            if check:
+                self.attempts.space.append(Draft(body=check), self.attempts.by)
+        finally:
+            self.base_checked.set()
+        return check is None or not check.exit
+
+    @contextlib.asynccontextmanager
+    async def hold_slot(self, on_wait: Callable[[], None]) -> AsyncIterator[None]:
+        if not self.base_checked.is_set():
+            on_wait()
+        await self.base_checked.wait()
+        async with self.slots.hold(self.rank, on_wait):
+            yield
 
 
 class RunningAttempts:
@@ -49,7 +89,8 @@ class RunningAttempts:
         self._context = context
         self._wakeup = wakeup
         self._by_claim: dict[str, RunningAttempt] = {}
-        self._test_slots = asyncio.Semaphore(options.jobs * options.race)
+        self._test_slots = OrderedSlots(options.jobs * options.race)
+        self._ranks = itertools.count()
         self._reserved: set[str] = set()
         self._errors: dict[str, list[WaggleError]] = {}
         """Why the latest attempts at each task could not be run."""
@@ -91,16 +132,28 @@ class RunningAttempts:
         for task in sorted(self._reserved):
             self._context.unreserve(task)
 
-    def start(self, attempts: AttemptContext, plans: Sequence[AttemptPlan], claim: str) -> None:
-        """Run `plans`, which are one attempt, a race or a comparison, and then release `claim`."""
+    def start(
+        self,
+        attempts: AttemptContext,
+        plans: Sequence[AttemptPlan],
+        claim: str,
+        untested_base: BranchPrefix | None = None,
+    ) -> None:
+        """Run `plans`, which are one attempt, a race or a comparison, and then release `claim`.
+
+        An `untested_base` is tested while the agents work.
+        """
+        turn = _TestTurn(
+            attempts, plans[0].base, untested_base, self._test_slots, next(self._ranks)
+        )
         progress = AttemptProgress(
             working=sum(bool(plan.agent) for plan in plans),
-            test_slots=self._test_slots,
+            hold_test_slot=turn.hold_slot,
             wakeup=self._wakeup,
         )
-        job = asyncio.create_task(self._run(attempts, plans, claim, progress))
+        job = asyncio.create_task(self._run(attempts, plans, claim, progress, turn))
         job.add_done_callback(lambda _job: self._remove(claim))
-        self._by_claim[claim] = RunningAttempt(job, plans[0], progress, attempts)
+        self._by_claim[claim] = RunningAttempt(job, plans[0], progress, attempts, turn.base_checked)
 
     def stop(self, attempt: RunningAttempt, reason: str) -> None:
         """Cancel `attempt`, and report the `reason`."""
@@ -131,10 +184,14 @@ class RunningAttempts:
         plans: Sequence[AttemptPlan],
         claim: str,
         progress: AttemptProgress,
+        turn: _TestTurn,
     ) -> None:
         task = plans[0].task
         try:
-            with run_in_background(attempts.keep_claim_alive(claim)):
+            with (
+                run_in_background(attempts.keep_claim_alive(claim)),
+                run_in_background(self._stop_if_base_fails(claim, turn)),
+            ):
                 if len(plans) > 1:
                     await attempts.run_race(plans, progress)
                 elif plans[0].agent:
@@ -149,6 +206,12 @@ class RunningAttempts:
             if not plans[0].joins_agent and not self.keeps_reservations:
                 await asyncio.shield(asyncio.to_thread(self._context.unreserve, task))
                 self._reserved.discard(task)
+
+    async def _stop_if_base_fails(self, claim: str, turn: _TestTurn) -> None:
+        """Spare the task a failed attempt on accepted candidates that break each other."""
+        attempt = self._by_claim[claim]
+        if not await turn.check_base() and not attempt.stopped:
+            self.stop(attempt, "the changes that it started from fail the tests together")
 
     async def _record_error(self, task: str, error: WaggleError) -> None:
         self._context.notify("warning", f"{error.message}. {error.next_step}", task)

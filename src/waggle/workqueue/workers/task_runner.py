@@ -41,16 +41,17 @@ from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
-from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
+from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.task_dirs import TASK_DIR_CHARS
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
+from waggle.worktree import commits
 
 REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
@@ -70,8 +71,7 @@ class AttemptProgress(Struct, kw_only=True):
 
     working: int
     """How many of them have not submitted their work."""
-    test_slots: asyncio.Semaphore
-    """Limits how many of the worker's candidates are judged concurrently."""
+    hold_test_slot: HoldTestSlot
     wakeup: asyncio.Event
     """Set when one of them submits its work."""
     authors: set[str] = field(default_factory=set)
@@ -169,7 +169,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             session=self.options.session,
         )
         prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
-        delivery = Delivery(self.delivery, task, run, plan)
+        delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
 
         async def publish(submission: Submission) -> DeliveryResult:
@@ -177,7 +177,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             submitted.append(submission)
             progress.working -= 1
             progress.wakeup.set()
-            return await self._deliver(delivery, submission, progress.test_slots)
+            return await self._deliver(delivery, submission)
 
         attempt = AttemptRunner(
             self.space,
@@ -209,15 +209,12 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         finally:
             await asyncio.to_thread(brokers.close)
 
-    async def _deliver(
-        self, delivery: Delivery, submission: Submission, test_slots: asyncio.Semaphore
-    ) -> DeliveryResult:
+    async def _deliver(self, delivery: Delivery, submission: Submission) -> DeliveryResult:
         """Judge and publish `submission`. Raise NotJudgedError if that keeps raising an error."""
         delays_s = list(JUDGE_RETRY_DELAYS_S)
         while True:
             try:
-                async with test_slots:
-                    return await delivery.publish(submission)
+                return await delivery.publish(submission)
             except Exception as cause:
                 error = to_waggle_error(cause)
                 if error.code in REFUSAL_CODES:
@@ -308,6 +305,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     async def choose_result(self, plan: AttemptPlan) -> None:
         """Record which answer or change represents the task of `plan`."""
         if not find_task(self.space.refresh_view(), plan.task).body.wants_answer:
+            await self.delivery.tests.wait_for_baseline(plan.base)
             await self.choose_candidate(plan.task)
             return
         reviews, runner = self.delivery.reviews, self.delivery.tests.runner
@@ -411,6 +409,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 not is_unfinished
                 or (plan.is_independent and run.command != command)
                 or (run.base and not self.space.objects.is_object_readable(run.base))
+                or (run.base != plan.base and self._has_failed_tests(run.base))
                 or f"{local_replica}/{run.name}" in resumed
                 or rebased.get(run.slot) != plan.rebases
                 or revisions.get((task.id, local_replica, run.slot))
@@ -424,6 +423,12 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             if run.command == command and has_conversation and not (plan.rebases or plan.answered):
                 return run
         return None
+
+    def _has_failed_tests(self, commit: str | None) -> bool:
+        """Return whether `commit` has failed a test of the branch, so nothing is judged on it."""
+        tree = commit and commits.get_tree_id(self.space.repository, commit)
+        checks = read_tree_test_results(self.space, self.delivery.tests.digest, 0)
+        return any(check.exit and check.tree == tree for check in checks)
 
     def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:
         run_plan = build_next_run_plan(self.space, task.id, plan.agent)

@@ -194,7 +194,7 @@ class TaskStarter:
         }
 
     def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
-        """Return one of the first tasks in written order that has a tested commit to start from."""
+        """Return one of the first tasks in written order that has a commit to start from."""
         ready = list_startable_tasks(
             snapshot.queue, self.list_eligible_tasks(snapshot), self._now_ms()
         )
@@ -258,7 +258,7 @@ class TaskStarter:
 
     def _start_plans(self, plans: Sequence[AttemptPlan], start: StartPoint, claim: str) -> None:
         log_attempt_start(plans, start)
-        self._running.start(self._worker.attempts, plans, claim)
+        self._running.start(self._worker.attempts, plans, claim, start.untested)
         self.started += len(plans)
 
     async def _join_running_tasks(

@@ -208,6 +208,7 @@ class Worker:
         if (
             self.branch_tester.is_idle
             and not attempts.delivery.publishing
+            and all(attempt.base_checked.is_set() for attempt in self.running)
             and not has_mixed_configs
         ):
             tips = (snapshot.target.commit, snapshot.tip, snapshot.review_tips[-1])
@@ -259,8 +260,8 @@ class Worker:
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
                 self._notify("warning", warning)
-        if self.branch_tester.tests.onto or _needs_baseline(snapshot, self.conditions):
-            await self.branch_tester.update_baseline(snapshot)
+        if self.branch_tester.has_first_baseline or _needs_baseline(snapshot, self.conditions):
+            await self.branch_tester.follow_target(snapshot)
             _require_startable_tests(self.branch_tester.tests.start_error, self.options)
         untrusted = self.conditions.explain_untrusted_tasks(snapshot)
         if untrusted and untrusted != self._reported_untrusted:
@@ -314,7 +315,8 @@ class Worker:
         )
         if may_start and self._starter.has_pending_task(snapshot):
             return False
-        return self._is_branch_settled(snapshot)
+        testable = self.branch_tester.find_testable_branch(snapshot)
+        return testable is not None and self._is_branch_settled(testable)
 
     def _is_branch_settled(self, snapshot: Snapshot) -> bool:
         """Return whether no test or landing of the branches is left to do."""
@@ -341,7 +343,7 @@ class Worker:
             self.attempts.forge_guard.is_engaged,
             self._starter.taken,
             self.running.unjudged,
-            has_baseline=bool(self.branch_tester.tests.onto),
+            has_baseline=self.branch_tester.has_first_baseline,
         )
 
     def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:
