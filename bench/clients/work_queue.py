@@ -17,6 +17,8 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from bench.clients.install import install
 from bench.clients.model import ScriptedModel
 from bench.clients.protocols import TOKENS_IN, TOKENS_OUT
@@ -52,6 +54,9 @@ class Script:
 
     def __call__(self, conversation: Conversation) -> Reply:
         """Return the model's next step in `conversation`."""
+        # A title in the list of other tasks must not be taken for the agent's own task.
+        for title in (REJECTED_TASK, ASKING_TASK):
+            conversation = replace(conversation, text=conversation.text.replace(f"- {title}", ""))
         self.requests.append(conversation)
         text = conversation.text
         if not conversation.tools:  # a title, for example

@@ -149,6 +149,11 @@ def resolve_logged_spec(spec: str) -> AgentCommand:
     return resolve_agent_spec(expand_home(spec))
 
 
+def is_client(spec: str) -> bool:
+    """Return whether `spec` is a known client or an ACP agent, as opposed to a plain command."""
+    return resolve_logged_spec(spec).output_format is not None
+
+
 def build_launch(
     command: AgentCommand,
     prompt: str,

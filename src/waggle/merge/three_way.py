@@ -76,7 +76,7 @@ def merge_trees(
             if path in outcome.conflicts:
                 change = _resolve_file_conflicts(scratch, path, marked.get(path), resolve)
             else:
-                change = _load_change(scratch, path, files[path], stored_blobs)
+                change = load_change(scratch, path, files[path], stored_blobs)
         except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
             change = None
         if change is None:
@@ -86,9 +86,10 @@ def merge_trees(
     return MergeConflict(tuple(conflicts)) if conflicts else tuple(changes)
 
 
-def _load_change(
+def load_change(
     scratch: ScratchRepository, path: str, file: FileEntry | None, stored_blobs: Collection[str]
 ) -> PathChange:
+    """Return `file` as a change, with its content unless that is among `stored_blobs`."""
     if file is None or file.mode == GITLINK or file.blob in stored_blobs:
         return PathChange(path=path, file=file)
     return PathChange(

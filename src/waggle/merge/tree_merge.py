@@ -36,6 +36,7 @@ from waggle.merge.three_way import (
     PathChange,
     Resolver,
     keep_both_insertions,
+    load_change,
     merge_trees,
     remove_insertion,
 )
@@ -46,6 +47,7 @@ from waggle.merge.tree_diff import (
     TreeDiff,
     diff_commits,
     iter_parent_dirs,
+    list_changed_files,
     read_tree_id,
 )
 from waggle.merge.tree_reader import TreeReader
@@ -222,6 +224,34 @@ class MemoryTree:
         if after in self._removed_commits:
             raise RemovedCommitError(after)
         return self._merge_change(before, after, keep_both_insertions)
+
+    def preview_merge(self, before: str, after: str) -> tuple[tuple[PathChange, ...], list[str]]:
+        """Return the changes that a merge leaves in a work tree, and the paths that conflict.
+
+        Raise WaggleError as `merge` does, and if the result could not be checked out.
+        """
+        result = self.copy().merge(before, after)
+        if not isinstance(result, MergeConflict):
+            return result, []
+        objects = self.cache.objects
+        attributes = {
+            path: content + b"\n* !conflict-marker-size\n"
+            for path, content in self._read_attributes(
+                self.cache.get_changed_paths(before, after)
+            ).items()
+        }
+        ours, pack = self._pack_tree(before, self.cache.get_diff(before, after) or {})
+        with open_scratch_repository(objects.common_dir) as scratch:
+            base, theirs = read_tree_id(objects, before), read_tree_id(objects, after)
+            scratch.prepare_merge(pack, base, ours, theirs, attributes)
+            outcome = scratch.merge()
+            files = list_changed_files(scratch.git, ours, outcome.tree)
+            changes = tuple(load_change(scratch, path, file, ()) for path, file in files.items())
+        if self._find_invalid_file_conflict(changes):
+            raise WaggleError("invalid", "git refuses a merged file", "Nothing was merged.")
+        # A file whose name a directory needs is left as NAME~COMMIT.
+        moved = {path.rpartition("~")[0]: path for path, file in files.items() if file}
+        return changes, [moved.get(path, path) for path in outcome.conflicts or result.paths]
 
     def merge_strictly(self, before: str, after: str) -> ChangesOrConflict:
         """Merge like `merge`, but report two insertions at one place as a conflict, as git does."""

@@ -355,7 +355,9 @@ def has_paused_run(db: sqlite3.Connection) -> bool:
     return db.execute("SELECT 1 FROM run_end WHERE status = 'paused'").fetchone() is not None
 
 
-def _select_planned_runs(db: sqlite3.Connection, clauses: str, *values: int) -> list[PlannedRun]:
+def _select_planned_runs(
+    db: sqlite3.Connection, clauses: str, *values: int | str
+) -> list[PlannedRun]:
     rows = db.execute(
         f"""SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at,
           coalesce(p.stood_on, '[]'), p.refits, e.status, coalesce(e.at, 0),
@@ -369,6 +371,11 @@ def _select_planned_runs(db: sqlite3.Connection, clauses: str, *values: int) -> 
 def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
     """Return all runs that workers planned, in planning order."""
     return _select_planned_runs(db, "WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica")
+
+
+def list_rebase_runs(db: sqlite3.Connection, task: str) -> list[PlannedRun]:
+    """Return the runs that were to rebase a candidate of `task`, in planning order."""
+    return _select_planned_runs(db, "WHERE p.task = ? AND p.refits IS NOT NULL ORDER BY p.at", task)
 
 
 def list_rebased_candidates(db: sqlite3.Connection, task: str) -> list[str]:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.reviews import hidden_tests
+from waggle.agents.runs.rebases import add_unresolved_conflicts
 from waggle.agents.runs.submission import format_unfinished_reason
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
@@ -111,6 +112,10 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
 
     Raise `environment` if the tests cannot run on this machine.
     """
+    outcome = await add_unresolved_conflicts(
+        suite.space, task.id, origin.base, commit, origin.outcome
+    )
+    origin = replace(origin, outcome=outcome)
     judgement = await _judge_with(suite, task, commit, origin)
     if judgement.gate.may_be_due_to_ignored_code and (
         clean := await find_clean_runner(suite, origin.queue_target or origin.base, commit)

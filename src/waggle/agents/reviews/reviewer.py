@@ -12,6 +12,7 @@ from waggle.agents import command_lines
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.runs import prompts
 from waggle.agents.runs.query import ClientAnswer, query_agent
+from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.reports import truncate_middle
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
@@ -28,7 +29,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import format_truncated_list
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
-from waggle.worktree.diff import build_patch, split_patch_by_file
+from waggle.worktree.diff import PROMPT_DIFF_CHARS_MAX, build_patch, split_patch_by_file
 
 DROPPED_REASON = "(its reason may hold a secret and was dropped)"
 REVIEW_TIMEOUT_S = 600.0
@@ -48,7 +49,7 @@ The verdict from running the tests: {verdict}
 
 Your working directory holds the changed files.{restored} The diff, test files first:
 
-{diff}
+{diff}{rebase}
 
 ---
 
@@ -64,6 +65,13 @@ any files. Judge these points:
 Do not reject a change for its style. Give your reason in a few sentences; after a rejection, the
 next agent gets it as guidance. Then write `APPROVE` or `REJECT` alone on the last line."""
 _MESSAGE = "\n\nThe user's later message to {to}, which takes precedence over the task:\n\n{text}"
+_REBASE = """
+
+A reviewer approved an earlier version, which then clashed with other work. Judge the whole change
+again, and check that it keeps that work. This is what changed since the approval, as a diff from
+git's merge of the approved version, including any conflict markers:
+
+{diff}"""
 _RESTORED = (
     " These files configure coding agents, so they are as before the change there; judge their"
     " changes from the diff: {paths}."
@@ -126,7 +134,7 @@ def load_task_text(space: LocalSpace, task: Task) -> str:
     return f"{load_prompt_with_answers(space, task)}{answers}{messages}"
 
 
-async def review_candidate(
+async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
     change: tuple[str, str],
     spec: str,
@@ -136,14 +144,15 @@ async def review_candidate(
     on_answer: Callable[[ClientAnswer], object],
     *,
     verdict: Verdict,
+    approved: tuple[str, str] | None = None,
 ) -> ReviewerVote:
     """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
     `on_answer` receives the answer, with its cost, however the reviewer exits. Raise `failed` if
-    the reviewer reaches no decision.
+    the reviewer reaches no decision. `approved` is the version that was approved before a rebase.
     """
     commit, request = await asyncio.to_thread(
-        _build_review_commit_and_prompt, test_env.repository, change, prompt, verdict
+        _build_review_commit_and_prompt, test_env.repository, change, prompt, verdict, approved
     )
     answer = await query_agent(
         test_env,
@@ -198,13 +207,24 @@ def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:
 
 
 def _build_review_commit_and_prompt(
-    repository: Repository, change: tuple[str, str], task: str, verdict: Verdict
+    repository: Repository,
+    change: tuple[str, str],
+    task: str,
+    verdict: Verdict,
+    approved: tuple[str, str] | None,
 ) -> tuple[str, str]:
     """Return the commit that the reviewer works in, and its prompt."""
     restored = list_changed_instructions(repository, *change)
     evidence = [format_verdict(verdict), *iter_evidence_lines(verdict)]
     paths = format_truncated_list([commits.to_display_path(path) for path in restored], 20)
+    base, commit = change
+    rebase = ""
+    if approved and (applied := apply_change(repository, approved, base)):
+        patch = build_patch(repository, applied.commit, commit)
+        diff = format_diff_tests_first(patch, chars_max=PROMPT_DIFF_CHARS_MAX)
+        rebase = _REBASE.format(diff=diff or "(nothing)")
     request = _PROMPT.format(
+        rebase=rebase,
         task=task,
         verdict="\n- ".join(evidence),
         restored=_RESTORED.format(paths=paths) if restored else "",

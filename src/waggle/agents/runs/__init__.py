@@ -9,6 +9,7 @@ conversation      resumes its conversation and follows its output
 steering          notices messages, stops and edits of its task while it runs
 session_files      what a client writes only to its home directory
 sessions          saves their conversations so that they can be resumed
+rebases           applies an earlier change, and finds the conflicts that an agent left
 launcher          builds an agent's command line and environment
 client_sandbox    starts one in a sandbox with those settings
 denied_hosts      the hosts that the network allow-list denied to a run

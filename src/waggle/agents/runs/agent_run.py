@@ -101,6 +101,8 @@ class AgentRun:
         """Whether the agent was interrupted so that it can be told something."""
         self.shared_file_edits: agent_edits.FileEdits = {}
         """The agent's edits to its copies of shared files."""
+        self.other_tasks = ""
+        """The paragraph that names the other tasks in progress."""
         self._question = ""
         self._spent_ms = 0
         """How long the agent ran before its last start. One time limit covers all its starts."""
@@ -276,6 +278,7 @@ class AgentRun:
             prompt=prompt,
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
+            other_tasks=self.other_tasks,
             broker=self.run_context.brokers.open(self.run, self.by, tree.tree),
             gateway=gateway,
             services=services,

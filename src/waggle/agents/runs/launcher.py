@@ -42,6 +42,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     broker: str,
     gateway: NetworkGateway,
     services: ServiceRun,
+    other_tasks: str = "",
 ) -> tuple[ProgramStart, bytes]:
     """Return how to start `command` on `task` in `tree`, and its standard input."""
     directory, tests = task.body.folder or "", task.body.tests
@@ -50,9 +51,14 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     if task.body.wants_answer:
         prompt += describe_answer_format(command)
         variables = {**variables, "WAGGLE_ANSWER": "1"}
+    context = describe_services(command, test_env.sandbox.policy.services)
+    if other_tasks:
+        variables = {**variables, "WAGGLE_OTHER_TASKS": other_tasks}
+        if command.output_format:  # a plain command may search its prompt for keywords
+            context += f"\n\n{other_tasks}"
     launch = command_lines.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
-        _replace_nul(prompt) + describe_services(command, test_env.sandbox.policy.services),
+        _replace_nul(prompt) + context,
         sandboxed=test_env.sandbox.capabilities.runs_unattended,
         can_nest=test_env.sandbox.supports_nesting,
         tests=tuple(

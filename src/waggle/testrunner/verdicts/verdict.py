@@ -100,6 +100,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """Why the tests did not see the change, or "" if nothing shows that; None if not known yet."""
     was_change_loaded: bool = False
     """Whether other tests than those of its package loaded it."""
+    untouched_conflicts: str = ""
+    """The paths that conflicted in a rebase without markers, and are still as git left them."""
     missing_check: str = ""
     """Which of the task's tests cannot run on this device."""
     caveats: tuple[str, ...] = ()
@@ -141,6 +143,7 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _check_silenced_failures,
         _check_weakened_tests,
         _flag_tests_shadowed_by_rebase,
+        _flag_untouched_conflicts,
         _flag_changed_runner_settings,
         _flag_edits_of_tests_that_did_not_run,
         _flag_disarmed_target_tests,
@@ -394,6 +397,12 @@ def _flag_unseen_change(evidence: Evidence) -> Verdict | None:
     if evidence.unseen_change and evidence.was_change_loaded:
         return _make_needs_review_verdict(evidence.unseen_change)
     return _make_untested_verdict(evidence.unseen_change) if evidence.unseen_change else None
+
+
+def _flag_untouched_conflicts(evidence: Evidence) -> Verdict | None:
+    if paths := evidence.untouched_conflicts:
+        return _make_needs_review_verdict(f"leaves a conflict as git left it: {paths}")
+    return None
 
 
 def _flag_missing_check(evidence: Evidence) -> Verdict | None:

@@ -261,7 +261,13 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """Whether that change is what an agent left when it crashed or ran out of time."""
     extra_prompt: str = ""
     """Text that is appended to the task in the agent's prompt."""
+    other_tasks: str = ""
+    """The paragraph that names the other tasks in progress."""
     rebases: str | None = None
+    rebased_change: tuple[str, str] | None = None
+    """The base and commit of the candidate that it `rebases`."""
+    was_approved: bool = False
+    """Whether a reviewer or the operator approved that candidate."""
     is_race: bool = False
     """Whether other agents attempt the same task, so that a winner must be chosen."""
     is_independent: bool = False

@@ -12,6 +12,7 @@ leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast
 decision_log       explains those decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
+other_work         tells that agent about other tasks, and why it has to rebase
 start_point        chooses the commit that an attempt starts from
 checkpoint_sync    shares unfinished work with other devices
 checkpoint_refs    records which remotes may have that work

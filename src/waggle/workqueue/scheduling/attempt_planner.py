@@ -21,6 +21,7 @@ from waggle.workqueue.scheduling.checkpoint_sync import (
     find_readable_checkpoint,
     list_interrupted_attempts,
 )
+from waggle.workqueue.scheduling.other_work import describe_clash
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_dependency_candidates
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_point import StartPoint
@@ -38,14 +39,6 @@ _INTERRUPTED_PROMPT = """\
 
 An earlier attempt at this task was interrupted, and its changes may already be in your directory.
 Check what is there, and do only what is missing."""
-_REBASE_PROMPT = """\
-
-
-This task was done before, but that change no longer works with later changes: {why}.
-Make the same change so that it works with the current code. The old change was:
-
-{change}"""
-
 _OUTDATED_PROMPT = """\
 
 
@@ -98,12 +91,13 @@ class AttemptPlanner:
         answered = None if joined_attempt else _find_answered_attempt(earlier_attempts)
         # The client that asked can resume its conversation.
         askers = [spec for spec in available if answered and get_vendor(spec) == answered.vendor]
+        authors = _list_authors(scheduled.candidate_to_rebase, earlier_attempts, available)
         plan = AttemptPlan(
             task=task.id,
             agent=self._choose_agent(
                 task,
                 [*failed, joined_attempt] if joined_attempt else failed,
-                askers or available,
+                askers or authors or available,
                 busy,
             ),
             base=start.commit,
@@ -116,14 +110,8 @@ class AttemptPlanner:
         answers = "" if answered else format_answers(questions)
         if scheduled.candidate_to_rebase is not None:
             old = queue_state.candidates[scheduled.candidate_to_rebase]
-            promised = old.promised_tests if old.verdict else None
-            return replace(
-                plan,
-                rebases=old.id,
-                extra_prompt=answers + self._describe_rebase(snapshot, old),
-                message=old.message,
-                promised_tests=promised,
-            )
+            plan = replace(plan, extra_prompt=answers)
+            return self._plan_rebase(snapshot, plan, old, earlier_attempts)
         initial_change = (
             None
             if joined_attempt
@@ -178,12 +166,34 @@ class AttemptPlanner:
         change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
         return _OUTDATED_PROMPT.format(change=change)
 
-    def _describe_rebase(self, snapshot: Snapshot, old: QueuedCandidate) -> str:
-        """Return the part of a prompt that asks for a rebase of `old`, and says why."""
+    def _plan_rebase(
+        self,
+        snapshot: Snapshot,
+        plan: AttemptPlan,
+        old: QueuedCandidate,
+        earlier_attempts: Sequence[Attempt],
+    ) -> AttemptPlan:
+        """Return `plan` as a rebase of `old`. A client continues one that another has begun."""
         reason = snapshot.review_branch.excluded.get(old.id, "")
-        change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
-        output = format_output_for_prompt(old.blame.output) if old.breaks and old.blame else ""
-        return _REBASE_PROMPT.format(why=reason, change=change) + output
+        clash = describe_clash(self._test_env.repository, old, plan.base, reason)
+        begun = [
+            item
+            for item in earlier_attempts
+            if item.rebases == old.id and command_lines.is_client(item.command)
+        ]
+        progress = None
+        if command_lines.is_client(plan.agent):
+            progress = self._find_change_to_continue(snapshot, begun, failures=0)
+        return replace(
+            plan,
+            rebases=old.id,
+            rebased_change=(old.base, old.commit),
+            was_approved=old.approved or bool(old.verdict and old.verdict.approved_by),
+            initial_change=progress,
+            extra_prompt=clash + plan.extra_prompt + (_INTERRUPTED_PROMPT if progress else ""),
+            message=old.message,
+            promised_tests=old.promised_tests if old.verdict else None,
+        )
 
     def _plan_revision(
         self,
@@ -196,12 +206,7 @@ class AttemptPlanner:
         """Plan a revision of a candidate, by the agent that made it if that one is available."""
         task = snapshot.queue.tasks[revised.task]
         author = next((item for item in earlier_attempts if item.candidate == revised.id), None)
-        same_command = [
-            spec
-            for spec in available
-            if author and command_lines.abbreviate_home(spec) == author.command
-        ]
-        same_client = [spec for spec in available if author and get_vendor(spec) == author.vendor]
+        authors = _list_authors(revised.id, earlier_attempts, available)
         failed = [
             item
             for item in earlier_attempts
@@ -213,7 +218,7 @@ class AttemptPlanner:
         start = snapshot.queue.candidates.get(redo_on, revised)
         return AttemptPlan(
             task=task.id,
-            agent=self._choose_agent(task, (), same_command or same_client or available, busy),
+            agent=self._choose_agent(task, (), authors or available, busy),
             base=start.base if start.published_change else revised.base,
             based_on=tuple(sorted(author.based_on)) if author else (),
             held_for=revised.held_for,
@@ -291,6 +296,19 @@ class AttemptPlanner:
     def choose_random_element(self, choices: Sequence[T]) -> T:
         """Return a random element of `choices`."""
         return choices[self._random_below(len(choices))]
+
+
+def _list_authors(
+    candidate: str | None, attempts: Sequence[Attempt], agents: Sequence[str]
+) -> list[str]:
+    """Return those of `agents` that have the command that made `candidate`, or else its client."""
+    author = next((item for item in attempts if candidate and item.candidate == candidate), None)
+    if author is None:
+        return []
+    same_command = [
+        spec for spec in agents if command_lines.abbreviate_home(spec) == author.command
+    ]
+    return same_command or [spec for spec in agents if get_vendor(spec) == author.vendor]
 
 
 def _find_outdated_candidate(

@@ -14,7 +14,13 @@ from msgspec.structs import replace
 from waggle.ranking.outcome import Outcome
 from waggle.space import LocalSpace
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
-from waggle.workqueue.integration.model import UNCOMPARED_REASON, QueuedCandidate, QueueState
+from waggle.utils.grouping import group_by
+from waggle.workqueue.integration.model import (
+    UNCOMPARED_REASON,
+    Attempt,
+    QueuedCandidate,
+    QueueState,
+)
 from waggle.workqueue.scheduling import leaderboard
 
 _DISPUTED_REASON = "the task's candidates disagree"
@@ -48,11 +54,19 @@ def hold_disputed_candidates(
     """Return `queue_state` with the findings of the tasks that have no candidate `on_target`."""
     landed, candidates = frozenset(on_target), dict(queue_state.candidates)
     findings, uncompared, held = {}, {}, {}
+    rebases = group_by(
+        (item for item in queue_state.attempts if item.rebases and item.outcome == "done"),
+        lambda attempt: attempt.task,
+    )
     for task, rivals in group_rivals_by_task(queue_state).items():
         queued, ids = queue_state.tasks.get(task), {item.id for item in rivals}
         if len(ids) < 2 or queued is None or queued.dropped or not landed.isdisjoint(ids):
             continue
         if queued.is_withheld:
+            continue
+        losers = _find_losers_before_rebase(space, queue_state, ids, rebases.get(task, ()))
+        if losers is not None:
+            candidates |= losers
             continue
         ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
         passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
@@ -69,6 +83,30 @@ def hold_disputed_candidates(
         if item.task in held and item.id not in landed
     }
     return replace(queue_state, candidates=candidates, findings=findings, uncompared=uncompared)
+
+
+def _find_losers_before_rebase(
+    space: LocalSpace, queue_state: QueueState, ids: set[str], rebases: Sequence[Attempt]
+) -> dict[str, QueuedCandidate] | None:
+    """Return the losers of the comparison whose result a rebased candidate inherits.
+
+    Return None if the rivals `ids` must be compared as they are: there was no rebase, or the
+    original had not settled the matter.
+    """
+    results = {attempt.candidate for attempt in rebases}
+    if len(ids & results) != 1:
+        return None
+    originals = {attempt.rebases or "" for attempt in rebases} - results
+    before = (ids - results) | originals
+    passing = list_passing_ids(
+        [queue_state.candidates[item] for item in before & queue_state.candidates.keys()]
+    )
+    ranked = leaderboard.rank_among(space, rebases[0].task, before, with_track_records=False)
+    if ranked.finding.needs_person or _has_uncompared_pair(space, ranked, passing):
+        return None
+    losers = _set_losers_aside(queue_state, ranked, passing)
+    standing = {place.candidate.id for place in ranked.places} - losers.keys()
+    return losers if originals <= standing else None
 
 
 def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection[str]) -> bool:

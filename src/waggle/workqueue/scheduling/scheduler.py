@@ -321,9 +321,12 @@ def _compute_unblocked_task_state(
     last = max(failed, key=lambda item: item.ended_ms, default=None)
     if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
         return replace(futile, failures=failures)
+    # All candidates of a large race may conflict, and its winner still gets a rebase.
+    was_rebased = any(item.rebases and not item.is_interrupted for item in attempts)
+    has_new_winner = not was_rebased and any(item.chosen for item in excluded)
     to_rebase = (
         _find_candidate_to_rebase(queue_state, branch, attempts, candidate_ids)
-        if conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
+        if has_new_winner or conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
         else None
     )
     reason = (
@@ -464,10 +467,12 @@ def _find_candidate_to_rebase(
     attempts: Iterable[Attempt],
     candidate_ids: Iterable[str],
 ) -> str | None:
-    """Return the latest excluded candidate that no agent has been asked to rebase."""
+    """Return the excluded candidate to rebase next: the winner, or else the latest one."""
     tried = {item.rebases for item in attempts if item.outcome in {"done", "spent"}}
-    excluded = [item for item in candidate_ids if item in branch.excluded and item not in tried]
-    return max(excluded, key=lambda item: (queue_state.candidates[item].at, item), default=None)
+    untried = (queue_state.candidates[item] for item in candidate_ids if item not in tried)
+    excluded = [item for item in untried if item.id in branch.excluded]
+    excluded.sort(key=lambda item: (item.approved, item.chosen, item.at, item.id))
+    return excluded[-1].id if excluded else None
 
 
 # --- choosing tasks and agents -------------------------------------------------------------------

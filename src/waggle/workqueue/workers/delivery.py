@@ -28,7 +28,6 @@ from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.ranking import candidates
 from waggle.ranking.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.ranking.verdicts import Verdict
 from waggle.ranking.votes import Vote
@@ -258,6 +257,7 @@ class Delivery:
                     Draft(body=answer.build_cost_entry("reviewer", task.id)), self.context.by
                 ),
                 verdict=gate_result.verdict,
+                approved=self.plan.rebased_change if self.plan.was_approved else None,
             )
         except WaggleError as error:
             self._emit("warning", message=f"{error.message}; keeping the verdict of the tests")
@@ -272,9 +272,7 @@ class Delivery:
     async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
         verdict, rebased = gate_result.verdict, self.plan.rebases
         repeats = None
-        if rebased is not None:
-            old = candidates.get_origin(self.space.refresh_view(), rebased)
-            old_change = (old.base or "", old.commit or "")
+        if old_change := self.plan.rebased_change:
             is_same = await asyncio.to_thread(
                 is_same_change, self.space.repository, old_change, (self.base, commit)
             )

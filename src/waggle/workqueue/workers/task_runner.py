@@ -23,13 +23,14 @@ from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
+from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
-from waggle.agents.runs.sessions import EarlierWork
+from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.merge.tree_merge import MergeCache
 from waggle.ranking.verdicts import Verdict, format_verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
@@ -45,6 +46,7 @@ from waggle.workqueue.integration.loader import load_queue_state, read_tree_test
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.scheduling.other_work import describe_rebase_start
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
@@ -59,7 +61,6 @@ JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
 """The pauses after which finished work is judged again if judging it raised an error."""
 _COMPARISON_SLOT = 0
 """Stands for a comparison among the runs that are being judged, whose slots start at 1."""
-_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
 class NotJudgedError(WaggleError):
@@ -168,6 +169,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             silence_s=self.options.silence_s,
             session=self.options.session,
         )
+        start_commit, plan = await asyncio.to_thread(self._prepare_start, base, plan)
         prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
         delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
@@ -188,12 +190,11 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             self._build_listener(plan, delivery),
             prompt,
             publish=publish,
-            start_commit=await asyncio.to_thread(
-                self._build_start_commit, base, plan.initial_change
-            ),
+            start_commit=start_commit,
             earlier=earlier,
         )
         attempt.submits_when_stopped = False
+        attempt.other_tasks = plan.other_tasks
         adopted = None
         try:
             tree = await attempt.get_or_create_worktree()
@@ -257,9 +258,15 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             earlier = replace(earlier, message=f"{earlier.message}{plan.extra_prompt}")
             return f"{prompt}{plan.extra_prompt}{instructions}", earlier
         prompt = f"{load_prompt_with_answers(self.space, task)}{plan.extra_prompt}{instructions}"
-        if plan.answered is None:
+        if plan.answered:
+            return build_resume_prompt_and_work(self.space, task, run, plan.answered, prompt)
+        command = command_lines.resolve_agent_spec(plan.agent)
+        if not (plan.rebases and (command.preset or command.acp)):
             return prompt, None
-        return build_resume_prompt_and_work(self.space, task, run, plan.answered, prompt)
+        local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
+        author = next((item for item in local_runs if item.candidate == plan.rebases), None)
+        earlier = build_earlier_work(self.space, author, run, prompt)
+        return prompt, replace(earlier, candidate=plan.rebases)
 
     def _build_listener(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
         """Return a listener that adds what an attempt starts from, and the verdict at its end."""
@@ -438,21 +445,20 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
         return next(run for run in local_runs if run.slot == body.slot)
 
-    def _build_start_commit(self, base: str, change: tuple[str, str] | None) -> str | None:
-        """Return a commit of an earlier change merged onto `base`, or None if it does not apply."""
-        if change is None:
-            return None
-        try:
-            changes = self.merge_cache.create_memory_tree(base).merge(*change)
-        except WaggleError:  # the earlier change is damaged, so the agent starts from scratch
-            return None
-        if isinstance(changes, MergeConflict) or not changes:
-            return None
-        name, _, email = _DEFAULT_IDENTITY[:-1].partition(" <")
-        new_commit = NewCommit(
-            changes=changes, message="earlier progress\n", name=name, email=email, at_s=0
-        )
-        return write_commits(self.space.repository, base, [new_commit])[0].commit
+    def _prepare_start(self, base: str, plan: AttemptPlan) -> tuple[str | None, AttemptPlan]:
+        """Return the commit with earlier work to start from, if any, and `plan` adjusted to it."""
+        repository, rebased = self.space.repository, None
+        if plan.rebased_change:
+            if command_lines.is_client(plan.agent):  # a plain command may just repeat its change
+                rebased = apply_change(repository, plan.rebased_change, base)
+            request = describe_rebase_start(repository, plan.rebased_change, rebased)
+            plan = replace(plan, extra_prompt=plan.extra_prompt + request)
+        progress = plan.initial_change and apply_change(repository, plan.initial_change, base)
+        if progress and progress.commit != base and not (progress.marked or progress.unmarked):
+            return progress.commit, plan
+        if rebased:
+            return rebased.commit, replace(plan, initial_change=None)
+        return None, plan
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:

@@ -8,6 +8,8 @@ from functools import partial
 from itertools import islice
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from waggle.space import Draft
 from waggle.state.targets import TargetAssign
 from waggle.view.trust import get_trusted_replicas
@@ -15,6 +17,7 @@ from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, Qu
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
+from waggle.workqueue.scheduling.other_work import describe_other_tasks
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import (
     JOIN_DELAY_MS,
@@ -244,7 +247,7 @@ class TaskStarter:
                 plan = self._planner.plan_independent_attempt(
                     snapshot, scheduled, start, agents, busy
                 )
-                self._start_plans([plan], start, claim)
+                self._start_plans(snapshot, [plan], start, claim)
                 return snapshot, True
         self._withdraw_claim(claim)
         return snapshot, False
@@ -256,10 +259,26 @@ class TaskStarter:
             body = TargetAssign(task=task.id, onto=snapshot.target.name)
             attempts.space.append(Draft(body=body), attempts.by)
 
-    def _start_plans(self, plans: Sequence[AttemptPlan], start: StartPoint, claim: str) -> None:
+    def _start_plans(
+        self, snapshot: Snapshot, plans: Sequence[AttemptPlan], start: StartPoint, claim: str
+    ) -> None:
+        others = self._describe_other_tasks(snapshot, plans[0].task)
+        plans = [replace(plan, other_tasks=others) for plan in plans]
         log_attempt_start(plans, start)
         self._running.start(self._worker.attempts, plans, claim, start.untested)
         self.started += len(plans)
+
+    def _describe_other_tasks(self, snapshot: Snapshot, task: str) -> str:
+        """Name the claimed tasks, and those that this worker is about to start with `task`."""
+        tasks = snapshot.queue.tasks
+        ready = list_startable_tasks(
+            snapshot.queue, self.list_eligible_tasks(snapshot), self._now_ms()
+        )
+        free_slots = max(0, self._worker.options.jobs - len(self._running.list_working()) - 1)
+        ids = dict.fromkeys([*snapshot.queue.holders, *(item.task for item in ready[:free_slots])])
+        return describe_other_tasks(
+            tasks[task], (tasks[item] for item in ids if item in snapshot.tasks)
+        )
 
     async def _join_running_tasks(
         self, snapshot: Snapshot, states: dict[str, ScheduledTask]
@@ -347,10 +366,10 @@ class TaskStarter:
         )
         plans = (
             self._planner.plan_race(task, plan, self._worker.options.race, available)
-            if self._worker.options.race > 1 and not plan.revises
+            if self._worker.options.race > 1 and not (plan.revises or plan.rebases)
             else []
         )
-        self._start_plans(plans or [plan], start, claim)
+        self._start_plans(snapshot, plans or [plan], start, claim)
         return snapshot
 
     async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
