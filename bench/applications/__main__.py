@@ -74,7 +74,7 @@ def measure_flaky_tests() -> str:
     header = (
         "flaky tests", "each fails in a full run", "and alone", "verified without a test",
         "correct but held", "breaking, accepted", "order-dependent, accepted",
-        "intermittent, accepted",
+        "intermittent, accepted", "idle new test, verified", "flaky new test, verified",
     )  # fmt: skip
     rows = [
         (

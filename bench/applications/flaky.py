@@ -12,11 +12,15 @@ from msgspec.structs import replace
 from waggle.ranking.verdicts import Verdict
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.runs.results import build_results
-from waggle.testrunner.suites.flaky import Expectation, confirm_failures
+from waggle.testrunner.suites.flaky import confirm_failures
+from waggle.testrunner.suites.intended_failures import IntendedFailures
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
-from waggle.testrunner.verdicts.verdict import Evidence, RunRequest, decide_verdict
+from waggle.testrunner.verdicts.gate import plan_reruns
+from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
 
-Change = Literal["no test", "with test", "breaking", "order-dependent", "intermittent"]
+Change = Literal[
+    "no test", "with test", "breaking", "order-dependent", "intermittent", "idle test", "flaky test"
+]
 TRIALS = 2000
 SEED = 1
 STABLE_TESTS = 10
@@ -41,23 +45,24 @@ class Simulation:
 
     def __init__(self, scenario: Scenario, change: Change, generator: random.Random) -> None:
         self.scenario, self.change, self.generator = scenario, change, generator
+        self.adds_test = change in {"with test", "idle test", "flaky test"}
         self.known_flaky: set[str] = set()
         self.tests = [f"flaky{number}" for number in range(scenario.flaky_tests)]
         self.tests += [f"stable{number}" for number in range(STABLE_TESTS)]
 
     async def judge(self) -> Verdict:
         """Perform each run that `decide_verdict` asks for, and return the verdict."""
-        tests = (NEW_TEST_FILE,) if self.change == "with test" else ()
+        tests = (NEW_TEST_FILE,) if self.adds_test else ()
         change = ChangeSummary(code=("cart.py",), harness=tests, test_files=tests)
         evidence = Evidence(change=change, fooled_tests=(), unseen_change="")
         while isinstance(answer := decide_verdict(evidence), RunRequest):
             assert answer.run in ("base", "own", "old", "probe")
-            run = await self._run_and_confirm(answer.run)
+            run = await self._run_and_confirm(answer.run, evidence)
             evidence = replace(evidence, runs={**evidence.runs, answer.run: run})
         return answer
 
-    async def _run_and_confirm(self, run: str) -> SuiteRun:
-        has_new_test = self.change == "with test" and run in {"own", "probe"}
+    async def _run_and_confirm(self, run: RunName, evidence: Evidence) -> SuiteRun:
+        has_new_test = self.adds_test and run in {"own", "probe"}
         tests = [*self.tests, *([f"{NEW_TEST_FILE}::test_new"] if has_new_test else [])]
 
         async def run_tests(selected: tuple[str, ...]) -> CommandResult:
@@ -70,14 +75,21 @@ class Simulation:
             )
             return CommandResult(exit=min(results.fails, 1), results=results)
 
-        expectation = Expectation(known_flaky=frozenset(self.known_flaky), test_count=len(tests))
+        expectation = replace(
+            plan_reruns(run, evidence, IntendedFailures()),
+            known_flaky=frozenset(self.known_flaky),
+            test_count=len(tests),
+        )
         result = await confirm_failures(await run_tests(()), run_tests, expectation)
         self.known_flaky.update(result.flaky)
         return build_suite_run({"pytest": result})
 
     def _fails(self, name: str, run: str, *, alone: bool) -> bool:
+        rate = self.scenario.failure_rate_alone if alone else self.scenario.failure_rate
         if name.startswith(NEW_TEST_FILE):
-            return run == "probe"
+            if self.change == "flaky test":
+                return self.generator.random() < rate
+            return (self.change, run) == ("with test", "probe")
         if run in {"own", "old"}:
             if (self.change, name) == ("breaking", "flaky0"):
                 return True
@@ -85,7 +97,6 @@ class Simulation:
                 return not alone
             if (self.change, name) == ("intermittent", "stable0"):
                 return self.generator.random() < 0.5
-        rate = self.scenario.failure_rate_alone if alone else self.scenario.failure_rate
         return name.startswith("flaky") and self.generator.random() < rate
 
 
@@ -95,7 +106,7 @@ def measure_errors(scenario: Scenario, trials: int = TRIALS) -> dict[Change, flo
     async def measure(change: Change) -> float:
         generator = random.Random(SEED)
         verdicts = [await Simulation(scenario, change, generator).judge() for _ in range(trials)]
-        if change == "no test":
+        if change in {"no test", "idle test", "flaky test"}:
             return sum(verdict.kind == "verified" for verdict in verdicts) / trials
         is_correct = change == "with test"
         return sum(verdict.is_accepted != is_correct for verdict in verdicts) / trials

@@ -282,7 +282,9 @@ def _list_flaws(
     return [
         failure
         for side in list_failed_sides(rival, passing)
-        if side.rival == first.id or ((own := get_side(first, side.rival)) and own.ran >= side.ran)
+        if side.rival == first.id
+        or get_level(first, passing[side.rival]) == "same change"
+        or ((own := get_side(first, side.rival)) and own.ran >= side.ran)
         for failure in _list_failures(rival, passing[side.rival])
     ]
 

@@ -48,13 +48,22 @@ async def compare_candidates(
     )
     load_change = functools.cache(functools.partial(agreement.load_source_change, space.repository))
     results: dict[tuple[Contender, Contender], CrossResult] = {}
+    twins: set[frozenset[Contender]] = set()
     for number, (first, second) in enumerate(pairs, 1):
         report(f"comparing {first.name} with {second.name} ({number} of {len(pairs)})")
-        on_first = results[second, first] = await tester.run_on_rival(second, first)
-        on_second = results[first, second] = await tester.run_on_rival(first, second)
         first_change = await asyncio.to_thread(load_change, first.base, first.commit)
         second_change = await asyncio.to_thread(load_change, second.base, second.commit)
         measured = await asyncio.to_thread(agreement.measure_agreement, first_change, second_change)
+        is_same_code = measured.level == "same change" and await asyncio.to_thread(
+            tester.agree_outside, first, second, first_change.files
+        )
+        on_first = on_second = CrossResult()
+        if is_same_code:
+            twins.add(frozenset((first, second)))
+        else:
+            on_first = await tester.run_on_rival(second, first)
+            on_second = await tester.run_on_rival(first, second)
+        results[second, first], results[first, second] = on_first, on_second
         body = Comparison(
             first=first.id,
             second=second.id,
@@ -71,7 +80,7 @@ async def compare_candidates(
         space.append(Draft(body=body), CHECKER)
     if reviewer:
         await review_pairs(space, task, reviewer)
-    return _list_distinguishing_tests(results)
+    return _list_distinguishing_tests(results, twins)
 
 
 @contextlib.contextmanager
@@ -104,15 +113,22 @@ def _list_failed_tests(space: LocalSpace, result: CrossResult) -> tuple[FailedTe
 
 
 def _list_distinguishing_tests(
-    results: dict[tuple[Contender, Contender], CrossResult],
+    results: dict[tuple[Contender, Contender], CrossResult], twins: Collection[frozenset[Contender]]
 ) -> list[DistinguishingTest]:
-    """Return each test that fails in `results`, whose keys are an author and its rival."""
+    """Return each test that fails in `results`, whose keys are an author and its rival.
+
+    `twins` are the pairs with the same code, which pass the same tests.
+    """
     failing = ((author, test) for (author, _), result in results.items() for test in result.failed)
     tests = []
     for author, test in dict.fromkeys(failing):
-        rivals = [(pair[1].name, result) for pair, result in results.items() if pair[0] == author]
-        passed = [author.name, *(name for name, result in rivals if test in result.passed)]
-        failed = [name for name, result in rivals if test in result.failed]
+        rivals = [(pair[1], result) for pair, result in results.items() if pair[0] == author]
+        passed = [author.name] + [
+            rival.name
+            for rival, result in rivals
+            if test in result.passed or frozenset((author, rival)) in twins
+        ]
+        failed = [rival.name for rival, result in rivals if test in result.failed]
         tests.append(
             DistinguishingTest(test=test, author=author.name, passed=passed, failed=failed)
         )

@@ -17,6 +17,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import blake2b
+from itertools import pairwise
 
 from msgspec import Struct
 
@@ -77,7 +78,7 @@ class MutatedTests(Struct, frozen=True):
         return not self.tests or any(map(self._is_mutated, outcomes))
 
     def _is_mutated(self, name: str) -> bool:
-        return any(_matches_test_name(name, test) for test in self.tests)
+        return any(matches_test_name(name, test) for test in self.tests)
 
 
 def mutate_tests(
@@ -168,6 +169,16 @@ def list_test_names(path: str, data: bytes) -> list[str]:
     ]
 
 
+def split_into_tests(path: str, data: bytes) -> list[tuple[str, bytes]]:
+    """Return the name of each test in a file, with the text from there to the next name."""
+    names = list_test_names(path, data)
+    starts = [-1]
+    for name in names:
+        starts.append(data.find(name.encode(), starts[-1] + 1))
+    bodies = (data[start:end] for start, end in pairwise([*starts[1:], len(data)]))
+    return list(zip(names, bodies, strict=True))
+
+
 def _find_first_script_value(path: str, data: bytes) -> ExpectedValue | None:
     return next(
         (
@@ -194,7 +205,7 @@ def _strip_test_parameters(name: str) -> str:
     return re.sub(r"(?:\[.*\])?(?: \(\d+\))?$", "", name, count=1, flags=re.DOTALL)
 
 
-def _matches_test_name(name: str, test: str) -> bool:
+def matches_test_name(name: str, test: str) -> bool:
     """Return whether the reported `name` is `test`, allowing for a module prefix and parameters."""
     stripped = _strip_test_parameters(name)
     prefix = stripped.removesuffix(test)

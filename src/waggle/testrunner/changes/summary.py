@@ -9,7 +9,6 @@ import functools
 import posixpath
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from itertools import pairwise
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,7 +18,7 @@ from waggle.testrunner.changes import checkout, path_classifier
 from waggle.testrunner.changes.checkout import TreeEntry
 from waggle.testrunner.changes.command_trace import trace_commands
 from waggle.testrunner.changes.file_tree import FileTree
-from waggle.testrunner.changes.mutated_tests import list_test_names
+from waggle.testrunner.changes.mutated_tests import split_into_tests
 from waggle.testrunner.ecosystems.inspection import assertions, inline_tests, tools
 from waggle.testrunner.ecosystems.inspection.comments import (
     differs_only_in_comments,
@@ -324,18 +323,14 @@ class TreeChange:
     def _list_edited_cases(self, path: str) -> tuple[str, ...] | None:
         """Return the tests in `path` that lose a line, or None if it has no recognizable tests."""
         old, new = (self._read_test_source(tree, path) for tree in (self._before, self._after))
-        names = list_test_names(path, old)
-        if not names:
+        tests = split_into_tests(path, old)
+        if not tests:
             return None
-        starts = [-1]
-        for name in names:
-            starts.append(old.find(name.encode(), starts[-1] + 1))
-        bodies = (old[start:end] for start, end in pairwise([*starts[1:], len(old)]))
         # Without white space, a test that was only formatted still occurs in the new text.
         remaining = b"".join(new.split())
         return tuple(
             name
-            for name, body in zip(names, bodies, strict=True)
+            for name, body in tests
             if any(b"".join(line.split()) not in remaining for line in body.splitlines())
         )
 

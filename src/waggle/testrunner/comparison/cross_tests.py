@@ -1,6 +1,6 @@
 """Run the tests that one candidate added or changed on the code of another.
 
-A test is evidence only if it passes on its author's candidate when run the same way. It says
+A failure counts only if the test passes on its author's candidate when run the same way. It says
 nothing about a rival on which it is flaky, does not load, or needs a name that its author made up.
 """
 
@@ -22,16 +22,23 @@ from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import output_parser, runner
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.flaky import Expectation
+from waggle.testrunner.suites.intended_failures import (
+    IntendedFailures,
+    join_files,
+    lacks_name,
+    list_edited_tests,
+    list_new_names,
+    list_words,
+)
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     explain_invalid_run,
     format_command_as_test_name,
 )
-from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
 from waggle.utils.model import Model
 from waggle.worktree.commits import get_tree_id
 
-_WORD = re.compile(r"[^\W\d]\w*")
 _CODE_IN_PROSE = re.compile(r"`[^`\n]+`|\b\w++(?=\()|\b(?=\w*?(?:_|[a-z][A-Z]))\w+")
 """What a task's text marks as a name: by backticks, a call, an underscore or camel case."""
 
@@ -70,13 +77,9 @@ class NewNames(Struct, frozen=True, kw_only=True):
 
 def classify_new_names(*, task: str, base: str, code: str, tests: str, rival: str) -> NewNames:
     """Sort the names that an author's `code` adds to `base`. Every argument is a text."""
-    new = (_list_words(code) - _list_words(base)) & _list_words(tests)
-    requested = new & _list_words(" ".join(_CODE_IN_PROSE.findall(task)))
-    return NewNames(private=new - requested, owed=requested - _list_words(rival))
-
-
-def _list_words(text: str) -> set[str]:
-    return set(_WORD.findall(text))
+    new = list_new_names(base=base, code=code, tests=tests)
+    requested = new & list_words(" ".join(_CODE_IN_PROSE.findall(task)))
+    return NewNames(private=new - requested, owed=requested - list_words(rival))
 
 
 def list_counted_failures(
@@ -90,8 +93,8 @@ def list_counted_failures(
     for result in run.commands.values():
         for test in result.results.failing:
             message = result.results.unloaded.get(test) or result.results.messages.get(test, "")
-            words = _list_words(message)
-            if words & names.private and output_parser.reports_missing_name(message):
+            words = list_words(message)
+            if lacks_name(message, names.private):
                 continue
             is_unloaded = test in result.results.unloaded
             if words & names.owed if is_unloaded else test in counted - run.passed_alone:
@@ -117,6 +120,15 @@ class CrossTester:
         changed = {*change.test_files, *change.opened_tests} & self._mixer.get_tree(commit).paths
         return sorted(changed) if self._commands else []
 
+    def agree_outside(self, first: Contender, second: Contender, sources: Iterable[str]) -> bool:
+        """Return whether both change the data and settings besides `sources` in the same way."""
+        paths: set[str] = set()
+        for contender in (first, second):
+            change = self._mixer.summarize_change(contender.base, contender.commit)
+            paths |= {*change.code, *change.harness} - {*change.test_files}
+        ours, theirs = (self._mixer.get_tree(item.commit) for item in (first, second))
+        return paths.difference(sources).isdisjoint(ours.list_changed_paths(theirs))
+
     async def run_on_rival(self, author: Contender, rival: Contender) -> CrossResult:
         """Run the tests of `author` on `rival`. Raise `environment` if no test can run here."""
         commit = await asyncio.to_thread(self._move_to_base, author, rival.base)
@@ -127,7 +139,12 @@ class CrossTester:
             return CrossResult()
         base = (await self._suite.test_commit(rival.base, "base")).suite
         files = selection.select_test_files(base, changed)
-        own = (await self._run(commit, files)).suite
+        names = await asyncio.to_thread(self._find_new_names, commit, rival, changed)
+        mixed = await asyncio.to_thread(self._mixer.replace_tests, rival.commit, commit)
+        # The author passed its tests for its verdict, so only a doubt needs a control run.
+        own = (await self._run(mixed, files)).suite
+        if base.setup_error or not _is_beyond_doubt(base, own, names, files):
+            own = (await self._run(commit, files)).suite
         if files and not own.count_tests():  # the runner objects to the selection
             files = ()
             own = (await self._run(commit, files)).suite
@@ -136,16 +153,25 @@ class CrossTester:
         # An existing test that the rival is known to break is not this author's evidence.
         outdated = {*rival.verdict.changed_expectations} - {*author.verdict.changed_expectations}
         counted = own.passing - own.flaky - outdated - {*author.verdict.flaky_tests}
-        tested = await self._run_on_code(commit, rival.commit, files, counted)
+        counted -= {*author.verdict.already_failing}
+        before, after = map(self._mixer.get_tree, (rival.base, commit))
+        intended = IntendedFailures(
+            edited_tests=await asyncio.to_thread(list_edited_tests, before, after),
+            existing_tests=base.outcomes,
+            missing_names=names.private | names.owed,
+        )
+        tested = await self._run_and_confirm(mixed, files, counted, intended)
         if tested.suite.setup_error:
             return CrossResult(obstacle="the setup failed")
-        names = await asyncio.to_thread(self._find_new_names, commit, rival, changed)
         failed = list_counted_failures(tested.suite, counted, names)
         unloaded = tested.suite.unloaded.intersection(files)
         rest = [path for path in files if path not in unloaded]
         if unloaded and rest and counted.isdisjoint(tested.suite.outcomes):
             # Some runners run nothing at all if one file does not load.
-            tested = await self._run_on_code(commit, rival.commit, rest, counted, unloaded)
+            mixed = await asyncio.to_thread(
+                self._mixer.replace_tests, rival.commit, commit, unloaded
+            )
+            tested = await self._run_and_confirm(mixed, rest, counted, intended)
             failed |= list_counted_failures(tested.suite, counted, names)
         failed |= _list_failed_commands(tested, counted)
         existing = base.passing - {
@@ -177,30 +203,29 @@ class CrossTester:
         if key not in self._tested:
             known = None if files else self._suite.find_cached_result(commit)
             self._tested[key] = known or await self._suite.run_tests_with_modified_files(
-                commit, "rival", None, files, self._commands
+                commit, "rival", None, files, self._commands, reuse=Reuse()
             )
         return self._tested[key]
 
-    async def _run_on_code(
+    async def _run_and_confirm(
         self,
-        tests: str,
-        code: str,
+        commit: str,
         files: Sequence[str],
         counted: AbstractSet[str],
-        omitted: Iterable[str] = (),
+        intended: IntendedFailures,
     ) -> TestedTree:
-        """Run the tests of one commit on the code of another, and rerun the `counted` failures."""
-        commit = await asyncio.to_thread(self._mixer.replace_tests, code, tests, omitted)
+        """Run the test `files` of `commit`, and rerun the `counted` failures."""
         tested = await self._run(commit, files)
         if not tested.test_runs or counted.isdisjoint(tested.suite.failing):
             return tested
-        expectation = Expectation(failures=tested.suite.failing - counted, has_load_errors=True)
+        expectation = Expectation(
+            failures=tested.suite.failing - counted, has_load_errors=True, intended=intended
+        )
         return await self._suite.drop_flaky_failures(commit, tested, expectation, files)
 
     def _find_new_names(self, commit: str, rival: Contender, tests: Sequence[str]) -> NewNames:
         def read(tree_commit: str, paths: Iterable[str]) -> str:
-            tree = self._mixer.get_tree(tree_commit)
-            return "\n".join(f"{path}\n{tree.read_text(path)}" for path in tree.paths & {*paths})
+            return join_files(self._mixer.get_tree(tree_commit), paths)
 
         code, rival_code = (
             self._mixer.summarize_change(rival.base, tip).code for tip in (commit, rival.commit)
@@ -212,6 +237,15 @@ class CrossTester:
             tests=read(commit, tests),
             rival=read(rival.commit, (*code, *rival_code)),
         )
+
+
+def _is_beyond_doubt(base: SuiteRun, run: SuiteRun, names: NewNames, files: Sequence[str]) -> bool:
+    """Return whether a rival's `run` of the test `files` has nothing to hold against it."""
+    if run.setup_error or list_counted_failures(run, run.failing, names):
+        return False
+    if len(files) == 1 and run.unloaded:  # no other file is left to try
+        return run.failing == run.unloaded
+    return run.failing == run.failing_cases and not explain_invalid_run(base, run)
 
 
 def _list_failed_commands(tested: TestedTree, counted: AbstractSet[str]) -> dict[str, str]:

@@ -9,6 +9,7 @@ environment_errors   explains why the tests cannot run on this machine
 command_paths        makes the paths in a command portable between devices
 shared_ports         keeps test runs without a private network from colliding on ports
 build_cache          keeps the dependencies that the baseline compiled
+run_cache            keeps a worker's latest runs, so that none is repeated
 reads                which files a command read, and what follows from that
 ignored_code         finds the code that git does not track
 read_observer        observes those reads through access times

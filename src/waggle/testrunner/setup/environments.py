@@ -29,6 +29,7 @@ from waggle.sandbox.symlinks import is_package_environment
 from waggle.testrunner.ecosystems.base import Blocker, format_first_path_and_count
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.build_cache import BuildCache
+from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
 from waggle.utils.files import (
@@ -150,6 +151,8 @@ class EnvironmentCache:
         self.setup_command = setup_command
         self.is_clean = False
         """Whether setups and tests do without the user's ignored code."""
+        self.run_cache: RunCache | None = None
+        """The finished test runs in these environments. Only a worker reuses them."""
         self.checked_targets: set[str] = set()
         """The commits on which the services have been seen to start."""
         self._directory = directory

@@ -8,6 +8,7 @@ excuses              which failures of the target are excused on evidence
 pass_history         remembers on this device which tests have passed on the target
 clean_runs           decides whether a tree is tested without the user's ignored code
 flaky                tells flaky tests from failing ones by running them again
+intended_failures    which tests are meant to fail on other code
 known_flaky          remembers on this device which tests have been flaky
 selection            derives a tree's result from one full run and a run of a few test files
 recording            records test runs in the log as checks

@@ -2,11 +2,13 @@
 
 A failed test is rerun alone, and fails if it never passes. Passing alone is not enough, because a
 bug may show only after other tests have run: the test must also pass in a full run, unless it is
-known to be flaky. The caller performs the runs, so these rules can also be simulated.
+known to be flaky. A test that is meant to fail gets fewer reruns. The caller performs the runs, so
+these rules can also be simulated.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Container
 from collections.abc import Set as AbstractSet
 
@@ -15,10 +17,12 @@ from msgspec.structs import replace
 
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import PASSING, build_results
+from waggle.testrunner.suites.intended_failures import IntendedFailures, lacks_name
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SELECTED_RERUNS_MAX = 5
 FULL_RERUNS_MAX = 2
+INTENDED_FAILURE_RERUNS = 1
 
 Rerun = Callable[[tuple[str, ...]], Awaitable[CommandResult]]
 """Runs the command again on the named tests, or on all tests if no name is given."""
@@ -34,6 +38,19 @@ class Expectation(Struct, frozen=True, kw_only=True):
     """How many tests it ran on the baseline."""
     has_load_errors: bool = False
     """Whether test files are expected not to load or build."""
+    intended: IntendedFailures = IntendedFailures()
+
+    def foresees(self, test: str) -> bool:
+        """Return whether a failure of `test` is no surprise."""
+        return test in self.failures or self.intended.includes(test)
+
+    def count_reruns(self, test: str, message: str) -> int:
+        """Return how many reruns `test`, which failed with `message`, gets to pass once."""
+        if test in self.failures or lacks_name(message, self.intended.missing_names):
+            return 0
+        if self.intended.includes(test) and test not in self.known_flaky:
+            return INTENDED_FAILURE_RERUNS
+        return SELECTED_RERUNS_MAX
 
 
 async def confirm_failures(
@@ -85,6 +102,7 @@ class _Confirmation:
         self._ever_failed = _list_failing_cases(first)
         self._passed_alone: set[str] = set()
         self._failed_alone: set[str] = set()
+        self._reruns = Counter[str]()
         self._full_reruns = 0
         self._test_count = first.results.tests
         self._has_succeeded = False
@@ -95,6 +113,8 @@ class _Confirmation:
             await self._rerun_alone(self._list_suspects() - self._passed_alone)
             if self._full_reruns >= FULL_RERUNS_MAX or not self._needs_full_run():
                 return self._build_result()
+            if not self._first.results.outcomes:  # then this is the only kind of rerun
+                self._reruns.update(self._list_suspects())
             self._add_full_run(await self._rerun(()))
 
     def _list_failing(self) -> set[str]:
@@ -120,11 +140,12 @@ class _Confirmation:
         return was_cut_short or not (self._has_succeeded or self._list_failing())
 
     async def _rerun_alone(self, names: set[str]) -> None:
-        if not self._first.results.outcomes:  # without a reporter, nothing can select tests
-            return
-        for _ in range(SELECTED_RERUNS_MAX):
-            if not names or self._full_reruns >= FULL_RERUNS_MAX:
+        while names := self._drop_confirmed(names):
+            if not self._first.results.outcomes:  # without a reporter, nothing can select tests
+                return
+            if self._full_reruns >= FULL_RERUNS_MAX:
                 break
+            self._reruns.update(names)
             result = await self._rerun(tuple(sorted(names)))
             if result.results.tests >= self._test_count > len(names):  # the runner ran them all
                 self._add_full_run(result)
@@ -135,6 +156,14 @@ class _Confirmation:
             if result.timed_out:
                 break
         self._failed_alone |= names
+
+    def _drop_confirmed(self, names: set[str]) -> set[str]:
+        """Record those of `names` that have used their reruns as failed, and return the others."""
+        for name in names:
+            allowed = self._expectation.count_reruns(name, self._messages.get(name, ""))
+            if self._reruns[name] >= allowed:
+                self._failed_alone.add(name)
+        return names - self._failed_alone
 
     def _list_passed(self, result: CommandResult) -> set[str]:
         if not _is_usable(result):

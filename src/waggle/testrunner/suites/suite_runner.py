@@ -6,6 +6,7 @@ Every result that a verdict or the branch relies on comes from here, without its
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import tempfile
 from collections import OrderedDict
@@ -23,6 +24,7 @@ from waggle.sandbox.service_spec import ServiceError
 from waggle.space import LocalSpace
 from waggle.state.tasks import WorkPaths
 from waggle.testrunner.changes import checkout
+from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.results import TestResults
@@ -32,6 +34,7 @@ from waggle.testrunner.setup import service_failures
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines, flaky, known_flaky
 from waggle.testrunner.suites.baselines import BaselineRun
+from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.utils.text import format_test_names
 from waggle.worktree import commits
@@ -51,6 +54,15 @@ class TestedTree(Struct, frozen=True):
     suite: SuiteRun
     test_runs: tuple[TestRun, ...] = ()
     """Each command with its log; empty if the result was read from an earlier process's note."""
+
+
+class Reuse(Struct, frozen=True):
+    """Allows a worker to answer a request with a finished run of the same plan."""
+
+    may_fail: Callable[[str], bool] = lambda _test: True
+    """The failures that such a run may have. The machine may have been repaired after others."""
+    repeats: str = ""
+    """Which rerun of which run it is, since each rerun must be an observation of its own."""
 
 
 class SuiteRunner:
@@ -182,6 +194,13 @@ class SuiteRunner:
         notes = self.compute_notes_name(commit)
         self._tested.pop(notes, None)
         baselines.discard_baseline(self.space, notes)
+        if self.environments.run_cache:
+            self.environments.run_cache.forget(notes)
+
+    def choose_mutation_seed(self, commit: str) -> bytes:
+        """Return random bytes, which stay the same for `commit` while its runs can be reused."""
+        seed, cache = self.space.runtime.entropy(32), self.environments.run_cache
+        return cache.keep_seed(self.compute_notes_name(commit), seed) if cache else seed
 
     async def run_baseline(
         self,
@@ -218,17 +237,28 @@ class SuiteRunner:
             return self._store_result(commit, tested)
 
     async def test_commit(
-        self, commit: str, purpose: str, expected_failures: AbstractSet[str] = frozenset()
+        self,
+        commit: str,
+        purpose: str,
+        expected_failures: AbstractSet[str] = frozenset(),
+        intended: IntendedFailures | None = None,
     ) -> TestedTree:
         """Return the result of testing `commit`; `purpose` names the run in logs.
 
-        The failures in `expected_failures` are not rerun.
+        The failures in `expected_failures` are not rerun. `intended` is given for the runs behind a
+        verdict. A worker takes those from its run cache, which also compares the environment.
         """
+        expectation = flaky.Expectation(
+            failures=expected_failures, intended=intended or IntendedFailures()
+        )
+        reuse = None
+        if intended and self.commands and self.environments.run_cache:
+            reuse = Reuse(expectation.foresees)
         async with self._get_lock(commit):
-            if cached := self.find_cached_result(commit):
+            cached = self.find_cached_result(commit)
+            if cached and (cached.test_runs or not reuse):
                 return cached
-            first = await self.run_tests_with_modified_files(commit, purpose)
-            expectation = flaky.Expectation(failures=expected_failures)
+            first = await self.run_tests_with_modified_files(commit, purpose, reuse=reuse)
             return self._store_result(
                 commit, await self.drop_flaky_failures(commit, first, expectation)
             )
@@ -245,7 +275,16 @@ class SuiteRunner:
             checkout.build_test_commit, repository, base, commit, work_paths, self.commands, environ
         )
         plan = replace(self._build_test_plan(mixed.commit), base=base, work_paths=work_paths)
-        tested = await self.drop_flaky_failures(mixed.commit, await self._run(plan, "old", logs))
+        tested = await self._run(plan, "old", logs)
+        if tested.suite.failing:
+            get_tree = TreeMixer(repository, self.commands, work_paths, environ).get_tree
+            edited = await asyncio.to_thread(
+                lambda: list_edited_tests(get_tree(mixed.commit), get_tree(commit))
+            )
+            # A hidden test of the same name fails the candidate.
+            intended = IntendedFailures(edited_tests=set() if self._hidden_dirs else edited)
+            expectation = flaky.Expectation(intended=intended)
+            tested = await self.drop_flaky_failures(mixed.commit, tested, expectation)
         test_runs = tuple(replace(test_run, test_commit=mixed) for test_run in tested.test_runs)
         return self._store_result(mixed.commit, TestedTree(tested.suite, test_runs))
 
@@ -256,8 +295,10 @@ class SuiteRunner:
         files: Mapping[str, bytes] | None = None,
         only_tests: Sequence[str] = (),
         commands: Sequence[str] = (),
+        *,
+        reuse: Reuse | None = None,
     ) -> TestedTree:
-        """Test `commit` once, with `files` written over it, and without using the cache.
+        """Test `commit` once, with `files` written over it. Without `reuse`, the tests run.
 
         `only_tests` limits the run to some tests or test files, and `commands` to some commands.
         """
@@ -267,7 +308,7 @@ class SuiteRunner:
             files=files or {},
             only_tests=tuple(only_tests),
         )
-        return await self._run(plan, purpose)
+        return await self._run(plan, purpose, reuse=reuse)
 
     async def drop_flaky_failures(
         self,
@@ -301,10 +342,12 @@ class SuiteRunner:
         scope: Sequence[str],
     ) -> TestRun:
         full_runs = [first]
+        numbers = itertools.count()
 
         async def rerun(only_tests: tuple[str, ...]) -> CommandResult:
+            reuse = Reuse(repeats=f"{first.log} {next(numbers)}")
             tested = await self.run_tests_with_modified_files(
-                commit, "rerun", None, only_tests or scope, commands
+                commit, "rerun", None, only_tests or scope, commands, reuse=reuse
             )
             if not only_tests:
                 full_runs.append(tested.test_runs[-1])
@@ -339,16 +382,36 @@ class SuiteRunner:
             )
             self.environments.checked_targets.add(target)
 
-    async def _run(self, plan: TestPlan, purpose: str, logs: str = "") -> TestedTree:
+    async def _run(
+        self, plan: TestPlan, purpose: str, logs: str = "", reuse: Reuse | None = None
+    ) -> TestedTree:
         try:
             test_runs = await service_failures.run_on_candidate(
-                lambda: self._run_plan(plan, purpose, logs), self._run_control, self.environments
+                lambda: self._reuse_or_run(plan, purpose, logs, reuse),
+                self._run_control,
+                self.environments,
             )
         except SetupError as error:
             return _build_setup_failure(error, plan.tests)
         except ServiceError as error:
             return _build_untested_tree(SuiteRun(setup_error=error.message), plan.tests, error.log)
         return _summarize_runs(test_runs)
+
+    async def _reuse_or_run(
+        self, plan: TestPlan, purpose: str, logs: str, reuse: Reuse | None
+    ) -> list[TestRun]:
+        cache = self.environments.run_cache
+        if cache is None or reuse is None or self._hidden_dirs:  # hidden tests are in no tree
+            return await self._run_plan(plan, purpose, logs)
+
+        def is_acceptable(test_runs: Sequence[TestRun]) -> bool:
+            suite = _summarize_runs(test_runs).suite
+            is_outdated = self._was_compared_with_other_target(plan.commit, suite)
+            return not is_outdated and all(map(reuse.may_fail, suite.failing))
+
+        test_env = await self.environments.prepare(plan.commit)
+        key = cache.compute_key(self.compute_notes_name(plan.commit), test_env, plan, reuse.repeats)
+        return await cache.reuse_or_run(key, lambda: self._run_plan(plan, purpose), is_acceptable)
 
     async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
         test_env = await self._prepare_environment(plan.commit)

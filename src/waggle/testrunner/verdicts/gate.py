@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import posixpath
 from collections.abc import Iterable, Sequence
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,10 +29,16 @@ from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.baseline_check import list_skipped_steps
 from waggle.testrunner.suites.flaky import Expectation
+from waggle.testrunner.suites.intended_failures import (
+    IntendedFailures,
+    join_files,
+    list_edited_tests,
+    list_new_names,
+)
 from waggle.testrunner.suites.pass_history import find_unexcused_failures
 from waggle.testrunner.suites.recording import CHECKER
 from waggle.testrunner.suites.suite_run import SuiteRun, find_expected_failures, find_new_failures
-from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
 from waggle.testrunner.suites.visibility import check_change_was_seen
 from waggle.testrunner.verdicts import mutation_check
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
@@ -104,6 +111,20 @@ async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResul
         evidence=evidence,
         own=runs.own,
         mutation=runs.mutation,
+    )
+
+
+def plan_reruns(run: RunName, evidence: Evidence, edits: IntendedFailures) -> Expectation:
+    """Return what decides the reruns of `run`, in which the tests in `edits` meet other code."""
+    if run in {"base", "target_base"}:
+        return Expectation()
+    if run != "probe":
+        return Expectation(failures=_list_excused_failures(evidence), intended=edits)
+    base = evidence.runs["base"]
+    return Expectation(
+        failures=base.failing - base.passed_alone,
+        has_load_errors=True,
+        intended=replace(edits, existing_tests=base.outcomes),
     )
 
 
@@ -240,7 +261,7 @@ class _GateRuns:
             return await self._run_candidate_tests_on_base(evidence)
         commit = await asyncio.to_thread(self._build_commit_for_run, name)
         if name in {"base", "target_base"}:
-            tested = await self.suite_runner.test_commit(commit, "base")
+            tested = await self.suite_runner.test_commit(commit, "base", self._list_old_failures())
             if tested.suite.setup_error:
                 raise WaggleError(
                     "environment",
@@ -251,10 +272,36 @@ class _GateRuns:
         expected = _list_excused_failures(evidence)
         if name in {"own", "old"} and (derived := await self._derive(commit, evidence, expected)):
             return derived
-        tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"), expected)
+        tested = await self._run_in_full(name, commit, evidence)
         if name == "own":
             await require_runnable_tests(self.suite_runner, self.base, tested)
         return tested
+
+    def _list_old_failures(self) -> frozenset[str]:
+        """Return the excused failures that reruns have already confirmed on the target."""
+        target = self.suite_runner.find_cached_result(self.target) or TestedTree(SuiteRun())
+        return find_expected_failures(target.suite, self.suite_runner.settings.excuses)
+
+    async def _run_in_full(self, name: RunName, commit: str, evidence: Evidence) -> TestedTree:
+        # A failure in `target_start` excuses one in `target`, so the candidate has no say in it.
+        newer = self.base if name == "target_start" else self.commit
+        edits = await asyncio.to_thread(self._find_edits, commit, newer)
+        expectation = plan_reruns(name, evidence, edits)
+        return await self.suite_runner.test_commit(
+            commit, name.removesuffix("_start"), expectation.failures, expectation.intended
+        )
+
+    def _find_edits(
+        self, older: str, newer: str, code: Sequence[str] = (), tests: Iterable[str] = ()
+    ) -> IntendedFailures:
+        """Return the tests that `newer` edits, and the names that it adds to `code` for `tests`."""
+        before, after = self.mixer.get_tree(older), self.mixer.get_tree(newer)
+        names = list_new_names(
+            base=join_files(before, code),
+            code=join_files(after, code),
+            tests=join_files(after, tests),
+        )
+        return IntendedFailures(edited_tests=list_edited_tests(before, after), missing_names=names)
 
     async def _derive(
         self, commit: str, evidence: Evidence, expected_failures: frozenset[str]
@@ -274,11 +321,14 @@ class _GateRuns:
             return None
         selected = TestedTree(SuiteRun())
         if kept := sorted(files & tree.paths):
-            selected = await runner.run_tests_with_modified_files(commit, "selected", None, kept)
+            reuse = Reuse(lambda test: test in expected_failures)
+            selected = await runner.run_tests_with_modified_files(
+                commit, "selected", None, kept, reuse=reuse
+            )
         if not selection.is_clean_run(selected.suite, expected_failures):
             return None  # these tests may depend on others, or be flaky
-        purpose = "old" if self.target == self.base else "target"
-        full = await runner.test_commit(full_commit, purpose, expected_failures)
+        purpose: RunName = "old" if self.target == self.base else "target"
+        full = await self._run_in_full(purpose, full_commit, evidence)
         suite = selection.derive_suite_run(
             base, full.suite, selected.suite, is_selected, expected_failures
         )
@@ -312,11 +362,14 @@ class _GateRuns:
         probe = await asyncio.to_thread(self.mixer.build_tests_only_commit, self.base, self.commit)
         changed = {*change.test_files, *change.opened_tests} & self.mixer.get_tree(probe).paths
         files = selection.select_test_files(evidence.runs["own"], sorted(changed))
-        tested = await runner.run_tests_with_modified_files(probe, "probe", None, files)
+        run_tests = partial(runner.run_tests_with_modified_files, probe, "probe", reuse=Reuse())
+        tested = await run_tests(only_tests=files)
         if files and not tested.suite.count_tests():  # the runner objects, or they have no tests
-            tested, files = await runner.run_tests_with_modified_files(probe, "probe"), ()
-        base = evidence.runs["base"]
-        expected = Expectation(failures=base.failing - base.passed_alone, has_load_errors=True)
+            tested, files = await run_tests(), ()
+        edits = await asyncio.to_thread(
+            self._find_edits, self.base, self.commit, change.code, changed
+        )
+        expected = plan_reruns("probe", evidence, edits)
         return await runner.drop_flaky_failures(probe, tested, expected, files)
 
     async def _check_mutated_tests(self, evidence: Evidence) -> MutationCheck | None:
@@ -324,19 +377,19 @@ class _GateRuns:
         change, base = evidence.change, evidence.runs["base"]
         if not any(posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in change.code):
             return MutationCheck()  # data and version numbers cannot reach into the tests
+        old = await asyncio.to_thread(self._build_commit_for_run, "old")
         mutated = await asyncio.to_thread(
             mutation_check.mutate_base_tests,
             self.repository,
             self.base,
             {name: run.results for name, run in base.commands.items()},
-            self.suite_runner.space.runtime.entropy(32),
+            self.suite_runner.choose_mutation_seed(old),
             change.code,
             change.opened_tests,  # their new expectation may equal the mutated one
         )
         unmutated = evidence.runs.get("old") or evidence.runs["own"]
         if not mutated.files or unmutated.setup_error:
             return None
-        old = await asyncio.to_thread(self._build_commit_for_run, "old")
         files = selection.select_test_files(base, mutated.files)
         test_runs = await self._run_mutated(old, mutated, files)
         if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
@@ -358,7 +411,7 @@ class _GateRuns:
     async def _run_mutated(
         self, commit: str, mutated: MutatedTests, files: Sequence[str]
     ) -> tuple[TestRun, ...]:
-        run_tests = self.suite_runner.run_tests_with_modified_files
+        run_tests = partial(self.suite_runner.run_tests_with_modified_files, reuse=Reuse())
         tested = await run_tests(commit, "mutated", mutated.files, files)
         if files and not mutated.did_any_run(tested.suite.outcomes):
             tested = await run_tests(commit, "mutated", mutated.files)

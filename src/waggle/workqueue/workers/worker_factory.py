@@ -21,6 +21,7 @@ from waggle.sandbox.network.gateway import (
 )
 from waggle.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.space import LocalSpace
+from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.local_time import find_last_time
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
@@ -153,6 +154,8 @@ class WorkerFactory:
             arguments.directory,
             lambda message: self._listen(Event(event="set_up", task="", message=message)),
         )
+        cache_dir = self._space.get_run_path(RUN_CACHE_NOTES)
+        tests.runner.environments.run_cache = RunCache(cache_dir, test_env)
         options = replace(
             arguments.options,
             agents=tuple(

@@ -1,0 +1,145 @@
+"""Keeps a worker's latest test runs, so that neither it nor its successor repeats one."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import glob
+import os
+import weakref
+from collections.abc import Awaitable, Callable, Iterator
+from hashlib import blake2b
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle import __version__
+from waggle.sandbox import mounts
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
+from waggle.utils.files import (
+    list_dir_if_present,
+    read_cache_file,
+    remove_if_present,
+    write_cache_file,
+)
+
+RUN_CACHE_NOTES = "run-cache"
+ENTRIES_MAX = 64
+AGE_MS_MAX = 24 * 3_600_000
+_ORDINARY_FAILURES = range(1, 124)
+"""Other exit statuses mean a timeout, a missing program or a signal."""
+_SESSION_VARIABLES = frozenset({
+    "_", "OLDPWD", "PWD", "SHLVL", "INVOCATION_ID", "JOURNAL_STREAM", "SYSTEMD_EXEC_PID",
+    "SSH_CLIENT", "SSH_CONNECTION", "SSH_TTY", "TMUX_PANE", "XDG_SESSION_ID",
+})  # fmt: skip
+"""These differ between two starts of the same worker. Every other variable is part of the key."""
+
+
+class _CachedRun(Struct, frozen=True):
+    started_ms: int
+    test_runs: list[TestRun]
+
+
+class RunCache:
+    """Finished runs by tree, selection and environment. `notes` always identifies the tree."""
+
+    def __init__(self, directory: str, env: TestEnvironment) -> None:
+        self._directory = directory
+        self._env = env
+        self._locks = weakref.WeakValueDictionary[str, asyncio.Lock]()
+
+    def compute_key(self, notes: str, env: TestEnvironment, plan: TestPlan, repeats: str) -> str:
+        """Return the key of `plan` in `env`. `repeats` sets a rerun apart from every other run."""
+        inputs = (
+            __version__,
+            replace(plan, base="", commit=""),
+            repeats,
+            env.prepared,
+            env.sandbox.name,
+            env.sandbox.policy,
+            sorted(item for item in env.environ.items() if item[0] not in _SESSION_VARIABLES),
+            self._untracked_paths,
+        )
+        return f"{notes}-{blake2b(ascii(inputs).encode(), digest_size=16).hexdigest()}"
+
+    async def reuse_or_run(
+        self,
+        key: str,
+        run: Callable[[], Awaitable[list[TestRun]]],
+        is_acceptable: Callable[[list[TestRun]], bool],
+    ) -> list[TestRun]:
+        """Return the run stored under `key` if it `is_acceptable`, or else perform and store it."""
+        async with self._locks.setdefault(key, asyncio.Lock()):
+            stored = await asyncio.to_thread(self._load, key)
+            if stored and is_acceptable(stored):
+                return stored
+            started_ms = self._env.now_ms()
+            test_runs = await run()
+            if all(map(_is_conclusive, test_runs)):
+                self._save(key, _CachedRun(started_ms, test_runs))
+            return test_runs
+
+    def keep_seed(self, notes: str, seed: bytes) -> bytes:
+        """Return the first `seed` that was offered for a tree, so that its mutations repeat."""
+        key = f"{notes}-seed"
+        seed = read_cache_file(os.path.join(self._directory, key), bytes) or seed
+        self._save(key, seed)
+        return seed
+
+    def forget(self, notes: str) -> None:
+        """Remove every run of a tree."""
+        for name in list_dir_if_present(self._directory):
+            if name.startswith(notes):
+                remove_if_present(os.path.join(self._directory, name))
+
+    def _save(self, key: str, value: _CachedRun | bytes) -> None:
+        with contextlib.suppress(UnicodeEncodeError):  # JSON cannot hold every file name
+            write_cache_file(os.path.join(self._directory, key), msgspec.json.encode(value))
+        paths = glob.glob(os.path.join(glob.escape(self._directory), "*"))
+        for path in sorted(paths, key=_read_change_time_ms)[:-ENTRIES_MAX]:
+            remove_if_present(path)
+
+    def _load(self, key: str) -> list[TestRun]:
+        stored = read_cache_file(os.path.join(self._directory, key), _CachedRun)
+        if stored is None or not 0 <= self._env.now_ms() - stored.started_ms < AGE_MS_MAX:
+            return []
+        has_logs = all(os.path.exists(test_run.log) for test_run in stored.test_runs)
+        changes_ms = map(_read_change_time_ms, self._iter_installed_paths())
+        if not has_logs or max(changes_ms, default=0) >= stored.started_ms:
+            return []
+        return stored.test_runs
+
+    @functools.cached_property
+    def _untracked_paths(self) -> list[str]:
+        return mounts.list_provisionable_paths(self._env.repository)
+
+    def _iter_installed_paths(self) -> Iterator[str]:
+        """Yield the untracked files that runs get, and the directories that an install changes."""
+        for directory in filter(os.path.isabs, os.get_exec_path(self._env.environ)):
+            yield directory
+            yield from glob.glob(f"{glob.escape(directory)}/../lib/*/*-packages")
+        for path in self._untracked_paths:
+            top = os.path.join(self._env.repository.work_tree or "", path)
+            yield top
+            for parent, subdirs, names in os.walk(top):
+                subdirs[:] = set(subdirs) - mounts.EXCLUDED_CACHES
+                yield from (os.path.join(parent, name) for name in (*subdirs, *names))
+
+
+def _is_conclusive(test_run: TestRun) -> bool:
+    """Return whether a command passed, or ran to its end with no sign of a broken machine."""
+    if not test_run.ended.exit:
+        return True
+    if test_run.ended.exit not in _ORDINARY_FAILURES or test_run.failed_connections:
+        return False
+    return bool(test_run.results and test_run.results.fails) or is_static_check(test_run.command)
+
+
+def _read_change_time_ms(path: str) -> float:
+    try:
+        return os.stat(path).st_ctime * 1000
+    except OSError:
+        return 0
