@@ -9,6 +9,8 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from waggle.testrunner.changes.checkout import TreeEntry
+from waggle.testrunner.changes.file_tree import FileTree
 from waggle.testrunner.runs.results import TestResults, build_results
 from waggle.testrunner.suites.flaky import (
     FULL_RERUNS_MAX,
@@ -16,6 +18,7 @@ from waggle.testrunner.suites.flaky import (
     Expectation,
     confirm_failures,
 )
+from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
 from waggle.testrunner.suites.suite_run import CommandResult
 
 KNOWN = Expectation(known_flaky={"a"})
@@ -62,6 +65,45 @@ def test_a_known_flaky_test_needs_no_full_run() -> None:
 
 def test_an_expected_failure_is_not_rerun() -> None:
     assert confirm(make_run("-a +b"), [], Expectation(failures={"a"}))[1] == []
+
+
+INTENDED = Expectation(
+    known_flaky={"flaky"},
+    intended=IntendedFailures(
+        edited_tests={"edited"}, existing_tests={"old", "file.edited"}, missing_names={"half"}
+    ),
+)
+
+
+@pytest.mark.parametrize(
+    ("test", "message", "reruns"),
+    [
+        ("new", "AssertionError: half is wrong", 1),
+        ("new", "AttributeError: 'NoneType' object has no attribute 'read'", 1),
+        ("new", "AttributeError: module 'cart' has no attribute 'half'", 0),
+        ("file.edited", "", 1),
+        ("old", "", SELECTED_RERUNS_MAX),
+        ("flaky", "", SELECTED_RERUNS_MAX),
+    ],
+)
+def test_only_an_intended_failure_gets_fewer_reruns(test: str, message: str, reruns: int) -> None:
+    first = make_run(f"-{test} +b")
+    first = replace(first, results=replace(first.results, messages={test: message}))
+    assert confirm(first, [make_run(f"-{test}")] * 9, INTENDED) == (first, [test] * reruns)
+
+
+def test_an_intended_failure_in_a_summary_gets_one_full_rerun() -> None:
+    first = CommandResult(exit=1, results=TestResults(tests=3, fails=1, failing=("new",)))
+    assert confirm(first, [first] * 9, INTENDED) == (first, ["all"])
+
+
+def test_a_test_is_not_edited_by_a_change_beside_it() -> None:
+    def make_tree(**bodies: str) -> FileTree:
+        text = "\n\n".join(f"def test_{name}():\n    {body}\n" for name, body in bodies.items())
+        return FileTree({"test_cart.py": TreeEntry("100644", text)}, str.encode)
+
+    before, after = make_tree(a="f()", b="g()"), make_tree(a="f()\n    h()", b="g()", c="h()")
+    assert list_edited_tests(before, after) == {"test_a"}
 
 
 def test_a_flaky_test_does_not_hide_a_later_step_that_fails() -> None:

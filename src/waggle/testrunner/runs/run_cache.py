@@ -8,7 +8,7 @@ import functools
 import glob
 import os
 import weakref
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from hashlib import blake2b
 
 import msgspec
@@ -67,19 +67,20 @@ class RunCache:
 
     async def reuse_or_run(
         self,
-        key: str,
+        keys: Sequence[str],
         run: Callable[[], Awaitable[list[TestRun]]],
         is_acceptable: Callable[[list[TestRun]], bool],
     ) -> list[TestRun]:
-        """Return the run stored under `key` if it `is_acceptable`, or else perform and store it."""
-        async with self._locks.setdefault(key, asyncio.Lock()):
-            stored = await asyncio.to_thread(self._load, key)
-            if stored and is_acceptable(stored):
-                return stored
+        """Return an acceptable run under one of `keys`, or store a new one under the first."""
+        async with self._locks.setdefault(keys[0], asyncio.Lock()):
+            for key in keys:
+                stored = await asyncio.to_thread(self._load, key)
+                if stored and is_acceptable(stored):
+                    return stored
             started_ms = self._env.now_ms()
             test_runs = await run()
             if all(map(_is_conclusive, test_runs)):
-                self._save(key, _CachedRun(started_ms, test_runs))
+                self._save(keys[0], _CachedRun(started_ms, test_runs))
             return test_runs
 
     def keep_seed(self, notes: str, seed: bytes) -> bytes:

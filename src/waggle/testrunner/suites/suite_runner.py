@@ -410,8 +410,13 @@ class SuiteRunner:
             return not is_outdated and all(map(reuse.may_fail, suite.failing))
 
         test_env = await self.environments.prepare(plan.commit)
-        key = cache.compute_key(self.compute_notes_name(plan.commit), test_env, plan, reuse.repeats)
-        return await cache.reuse_or_run(key, lambda: self._run_plan(plan, purpose), is_acceptable)
+        notes = self.compute_notes_name(plan.commit)
+        key = await asyncio.to_thread(cache.compute_key, notes, test_env, plan, reuse.repeats)
+        # The purpose decides what is observed. A rival's run needs less than a verdict's.
+        keys = [f"{key}-{purpose}"]
+        if purpose == "rival":
+            keys.append(f"{key}-selected")
+        return await cache.reuse_or_run(keys, lambda: self._run_plan(plan, purpose), is_acceptable)
 
     async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
         test_env = await self._prepare_environment(plan.commit)

@@ -1,0 +1,68 @@
+"""How often the queue starts the test command, and which runs a restarted worker repeats."""
+
+from __future__ import annotations
+
+import pytest
+from tests.e2e.queue.test_gate import APP, TEST, Project, project, write_test
+
+from waggle.errors import WaggleError
+from waggle.workqueue.workers import delivery, task_runner
+
+__all__ = ["project"]
+
+ABSOLUTE = "def total(items):\n    return abs(sum(items))\n"
+FIX = {
+    "app.py": ABSOLUTE,
+    "tests/test_2.py": write_test("self.assertEqual(app.total([-1]), 1)", "sign"),
+}
+
+
+def test_a_missing_name_gets_no_rerun_and_a_changed_expectation_one(project: Project) -> None:
+    double = write_test("self.assertEqual(more.double(2), 4)", "double", "more")
+    project.change({"more.py": "def double(x):\n    return 2 * x\n", "tests/test_2.py": double})
+    project.run_queue("--land")
+    assert "rerun" not in project.list_test_runs()
+    changed = write_test("self.assertEqual(app.total([1, 2]), 30)")
+    project.change({"app.py": APP.replace("return", "return 10 *"), "tests/test_app.py": changed})
+    project.run_queue()
+    assert project.list_kinds() == ["verified", "needs_review"]
+    assert project.list_test_runs().count("rerun") == 1
+
+
+@pytest.mark.parametrize(
+    ("source", "runs"), [(f"# Why.\n{ABSOLUTE}", 0), (f"{ABSOLUTE}N = 1\n", 2)]
+)
+def test_only_different_code_is_cross_run(project: Project, source: str, runs: int) -> None:
+    other = {"app.py": source, "tests/test_2.py": FIX["tests/test_2.py"].replace("1", "2")}
+    project.task("Ignore the sign")
+    agents = [
+        project.write_agent(name, f"for p, text in {files!r}.items(): open(p, 'w').write(text)")
+        for name, files in (("one", FIX), ("two", other))
+    ]
+    options = (f"--agent={agent}" for agent in agents)
+    project.waggle("work", *options, "--race=2", "--no-reviewer", "--test", TEST)
+    assert len(project.entries("candidate.compare")) == 1
+    assert project.list_test_runs().count("rival") == runs
+
+
+def test_a_restarted_worker_repeats_runs_only_in_another_environment(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_args: object, **_options: object) -> None:
+        raise WaggleError("environment", "the machine broke", "Repair it.")
+
+    def count_runs_after_restart() -> int:
+        project.waggle("work", "--agent", agent, "--test", TEST)
+        return len(project.list_test_runs())
+
+    monkeypatch.setattr(task_runner, "JUDGE_RETRY_DELAYS_S", ())
+    monkeypatch.setattr(delivery, "publish_commit", fail)
+    agent = project.write_agent("one", f"for p, text in {FIX!r}.items(): open(p, 'w').write(text)")
+    project.commit({".gitignore": "__pycache__\nlocal.ini\n"})
+    (project.repo_root / "local.ini").write_text("a")
+    project.task("Ignore the sign")
+    assert [count_runs_after_restart(), count_runs_after_restart()] == [6, 6]
+    (project.repo_root / "local.ini").write_text("b")
+    assert count_runs_after_restart() == 11
+    monkeypatch.setenv("SHOP_MODE", "strict")
+    assert count_runs_after_restart() == 16
