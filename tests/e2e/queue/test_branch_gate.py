@@ -25,7 +25,9 @@ __all__ = ["project"]
 TOKEN = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iL3oR6"
 
 
-def test_six_independent_tasks_cost_at_most_nine_suite_runs(project: Project) -> None:
+def test_six_independent_tasks_cost_one_suite_run_for_each_change_and_start_commit(
+    project: Project,
+) -> None:
     """The first candidate's tests end only once the second agent has started."""
     started = project.marks / "second"
     for number in range(6):
@@ -37,7 +39,9 @@ def test_six_independent_tasks_cost_at_most_nine_suite_runs(project: Project) ->
     assert (branch["verdicts"], branch["tested"]) == ({"verified": 6}, True)
     (timings,) = (project.repo_root / ".git").rglob(TIMINGS[-1])
     runs = [json.loads(line) for line in timings.read_text().splitlines()]
-    assert len([run for run in runs if not run["partial"]]) <= 9, runs
+    starts = {entry["base"] for entry in project.entries("run.plan")}
+    assert len(starts) > 1, "later tasks build on the accepted ones"
+    assert len([run for run in runs if not run["partial"]]) <= 6 + len(starts) + 1, runs
 
 
 def test_a_night_stops_its_agents_in_time_to_test_the_branch(

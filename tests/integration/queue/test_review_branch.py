@@ -249,9 +249,9 @@ def test_a_rebase_starts_on_what_it_conflicts_with_and_keeps_its_hold(queue: Que
     queue.add("h", {"shared": "3\n"}, held_for="x")
     queue.add("b")
     queue.add("c", {"shared": "2\n"})
-    assert queue.find_start("a", tested="b") is None
+    assert queue.find_start("a", tested="b").untested.tip == "c"
     assert queue.find_start("a", tested="bc") == StartPoint("c")
-    assert queue.find_start("h", tested="bc") is None
+    assert queue.find_start("h", tested="bc").untested.tip == "x"
     assert queue.find_start("h", tested="bcx") == StartPoint("x", held_for=("x",))
 
 

@@ -427,7 +427,12 @@ def _end(world: EntryGenerator) -> RunEnd:
 
 def _run_phase(world: EntryGenerator) -> RunPhase:
     phase = world.random.choice(("setup", "agent", "tests", "over"))
-    return RunPhase(task=world.task(), slot=world.random.randrange(1, 3), phase=phase)
+    return RunPhase(
+        task=world.task(),
+        slot=world.random.randrange(1, 3),
+        phase=phase,
+        waits=phase == "tests" and world.random.random() < 0.5,
+    )
 
 
 def _run_usage(world: EntryGenerator) -> RunUsage:
