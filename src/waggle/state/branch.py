@@ -85,7 +85,10 @@ class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
     gate: Count = 1
     """The version of the rules under which the tree was tested."""
     onto: Oid | None = None
-    """The target's latest commit at that time that had not landed through the queue."""
+    """The target's latest commit at that time that had not landed through the queue.
+
+    None if the target moved so often that the record would expire before a rebase could start.
+    """
 
 
 class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):

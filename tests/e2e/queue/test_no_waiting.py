@@ -40,7 +40,7 @@ def push_during_every_run(project, monkeypatch):
     def wrap(run_tests):
         async def push_and_run(*args):
             number = next(numbers)
-            assert number < 200, "the worker makes no progress"
+            assert number < 60, "the worker makes no progress"
             project.commit({"NEWS.md": str(number)})
             return await run_tests(*args)
 

@@ -28,7 +28,9 @@ def mark_blamed_candidates(queue_state: QueueState, external_commit: str) -> Que
 
     def still_breaks(queued: QueuedCandidate) -> bool:
         blame = queued.blame
-        if blame is None or queued.is_approved_after_blame or blame.onto != external_commit:
+        if blame is None or queued.is_approved_after_blame:
+            return False
+        if blame.onto not in {None, external_commit}:
             return False
         return not any(
             other.at < blame.at and other.rejected_at > timestamp_to_millis(blame.at)

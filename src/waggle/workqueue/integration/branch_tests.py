@@ -65,7 +65,7 @@ class QueueTests:
         self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
         self._baseline_changed = asyncio.Condition()
-        self.latest_target = ""
+        self._latest_target = ""
         """Where a worker last saw the target. Agents may start there before its baseline."""
 
     @property
@@ -94,17 +94,17 @@ class QueueTests:
 
     def follow_target(self, commit: str) -> None:
         """Note that the target is at `commit`, whose baseline the caller is going to establish."""
-        self.latest_target = self.runner.environments.target = commit
+        self._latest_target = self.runner.environments.target = commit
 
     def has_baseline_for(self, base: str) -> bool:
         """Return whether the baseline covers every commit of the target that `base` contains."""
-        if self.latest_target in {"", self.onto}:
+        if self._latest_target in {"", self.onto}:
             return True
         if not self.onto:
             return False
         repository = self.runner.space.repository
         covered = commits.find_merge_base(repository, self.onto, base)
-        return covered == commits.find_merge_base(repository, self.latest_target, base)
+        return covered == commits.find_merge_base(repository, self._latest_target, base)
 
     async def wait_for_baseline(self, base: str) -> None:
         """Wait until a change that is based on `base` can be judged."""

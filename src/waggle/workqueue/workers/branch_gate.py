@@ -388,13 +388,14 @@ class BranchTester:
         )
         new_failures = tuple(name for name in recorded if name not in self.tests.baseline.failing)
         failing = (shortfall,) if shortfall else new_failures or recorded
+        onto = find_latest_non_queue_commit(self.space.repository, snapshot.target.commit)
         body = ResultBreaks(
             candidate=candidate,
             without=snapshot.trees[index - 1],
             tree=tree,
             failing=failing[:FAILING_MAX],
             gate=GATE_VERSION,
-            onto=find_latest_non_queue_commit(self.space.repository, self.tests.latest_target),
+            onto=None if self._pace.is_too_fast else onto,
         )
         self.space.append(Draft(body=body), self.by)
         message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
