@@ -18,7 +18,7 @@ from msgspec import Struct, field
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
-from waggle.sandbox import host_tools
+from waggle.sandbox import file_trees, host_tools
 from waggle.sandbox.cloning import copy_path
 from waggle.sandbox.symlinks import is_package_environment, resolve_provisioned_link
 from waggle.utils.files import read_file, write_file
@@ -256,6 +256,8 @@ class Provisions(Struct, frozen=True, kw_only=True):
     Only setup's version of them is provided, because the user's would bring back the packages that
     setup removed.
     """
+    copied: tuple[str, ...] = ()
+    """The paths that were copied into the tree."""
 
     def hides_user_version(self, path: str) -> bool:
         """Return whether the user's own version of `path` must stay hidden."""
@@ -409,7 +411,30 @@ def provision_files(
             tree, [*mounts, *links, *_list_untracked(TreeGit(repository, tree))], fresh=True
         )
     replaced = hidden.replaced if prepared else (*withheld, *copied)
-    return Provisions(mounts=tuple(mounts), links=links, prepared=prepared, replaced=replaced)
+    return Provisions(
+        mounts=tuple(mounts),
+        links=links,
+        prepared=prepared,
+        replaced=replaced,
+        copied=tuple(copied),
+    )
+
+
+def read_user_file_versions(repository: Repository, tree: Worktree) -> dict[str, tuple[int, ...]]:
+    """Return the current version of each of the user's files that provisioning `tree` relied on."""
+    provisions = read_provisions(tree) or Provisions()
+    root = repository.work_tree
+    if root is None:
+        return {}
+    paths = list(provisions.copied)
+    if any(_is_build_output(os.path.join(root, path)) for path in provisions.mounts):
+        # The user may rebuild it from an edited file, and the tree's version then looks older.
+        paths += map(os.fsdecode, run_dirs.list_user_changes(repository, tree.base))
+    return {
+        path + entry: file_trees.get_version(status)
+        for path in paths
+        for entry, status in file_trees.list_tree(os.path.join(root, path)).items()
+    }
 
 
 def _touch_changed_files(repository: Repository, tree: Worktree, prepared: Worktree) -> None:

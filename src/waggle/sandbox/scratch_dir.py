@@ -43,9 +43,13 @@ class ScratchDir:
         finally:
             remove_run_dir(directory)
 
+    def create_subdir(self) -> str:
+        """Return a new, empty directory in this one."""
+        return tempfile.mkdtemp(dir=self._open()[0])
+
     def take(self, path: str) -> str:
         """Move `path` into this directory and return its new path. Raise OSError."""
-        moved = os.path.join(tempfile.mkdtemp(dir=self._open()[0]), "copy")
+        moved = os.path.join(self.create_subdir(), "copy")
         os.rename(path, moved)
         return moved
 

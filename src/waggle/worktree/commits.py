@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
@@ -18,6 +19,7 @@ from waggle.utils.text import format_truncated_list
 DIFF_OPTIONS = ("-p", "-M", "--text", "--unified=0")
 """Options for a diff from which a candidate's attributes or drivers cannot hide content."""
 DIFFED_BYTES_MAX = 32 << 20
+CACHED_DIFFS_MAX = 8
 NEUTRAL_AUTHOR = {
     "GIT_AUTHOR_NAME": "candidate",
     "GIT_AUTHOR_EMAIL": "candidate@waggle.invalid",
@@ -60,6 +62,11 @@ class FileChange(Struct, frozen=True, kw_only=True):
     def is_submodule(self) -> bool:
         """Whether the path is a submodule on either side."""
         return SUBMODULE in {self.old_mode, self.mode}
+
+
+def is_object_id(revision: str) -> bool:
+    """Return whether `revision` is a full id, so that what it names can never change."""
+    return re.fullmatch("[0-9a-f]{40}|[0-9a-f]{64}", revision) is not None
 
 
 def open_common_git(repository: Repository) -> Git:
@@ -354,6 +361,13 @@ def measure_change_size(repository: Repository, base: str | None, commit: str) -
 
 def list_file_changes(repository: Repository, base: str | None, commit: str) -> list[FileChange]:
     """Return the files that differ between two commits. A rename counts as two changes."""
+    if base and is_object_id(base) and is_object_id(commit):
+        return list(_list_file_changes(repository, base, commit))
+    return _list_file_changes.__wrapped__(repository, base, commit)
+
+
+@functools.lru_cache(CACHED_DIFFS_MAX)
+def _list_file_changes(repository: Repository, base: str | None, commit: str) -> list[FileChange]:
     raw = run_diff_tree(repository, base, commit, "--raw", "--no-abbrev", "--no-renames", "-z")
     fields = raw.decode(errors="surrogateescape").split("\0")
     changes = []

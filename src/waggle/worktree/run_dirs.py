@@ -313,6 +313,12 @@ def write_alternates(tree: Worktree, object_dirs: Iterable[str]) -> None:
         file.writelines(f"{object_dir}\n" for object_dir in object_dirs)
 
 
+def list_user_changes(repository: Repository, commit: str) -> set[bytes]:
+    """Return the tracked paths in which the user's working tree may differ from `commit`."""
+    git = Git(repository.git_dir, repository.work_tree)
+    return set(git.run("diff-index", "--name-only", "-z", commit).split(b"\0")[:-1])
+
+
 def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
     """Give unchanged files the timestamps of the user's copies, which build tools rely on.
 
@@ -322,8 +328,7 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
         return
     is_plain = os.path.exists(os.path.join(worktree.run_dir, "plain"))
     git = (PlainGit if is_plain else TreeGit)(repository, worktree)
-    user_git = Git(repository.git_dir, repository.work_tree)
-    changed = set(user_git.run("diff-index", "--name-only", "-z", worktree.base).split(b"\0"))
+    changed = list_user_changes(repository, worktree.base)
     run_root, user_root = os.fsencode(worktree.tree), os.fsencode(repository.work_tree)
     for path in git.run("ls-files", "-z").split(b"\0"):
         if path and path not in changed:

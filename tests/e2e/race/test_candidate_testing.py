@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
-from waggle.testrunner.runs import runner
+from waggle.testrunner.setup import shared_checkout
 
 
 def list_checks(workspace: Workspace) -> list[tuple[str, int]]:
@@ -116,18 +116,22 @@ def test_each_test_finds_a_clean_worktree(workspace: Workspace) -> None:
 def test_test_runs_of_a_large_project_share_a_checkout(
     workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """No test run sees what another left, or what its own candidate removed."""
-    monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 2)
-    workspace.commit({"old/part.txt": "x\n", ".gitignore": "*.tmp\n"})
-    test = (
-        "test $(stat -f -c %T .) = overlayfs && test ! -e left.tmp && echo x > left.tmp"
-        " && test $(cat old/part.txt) = x && echo y > old/part.txt"
+    """Only those whose reads are no evidence do."""
+    monkeypatch.setattr(shared_checkout, "FILES_MIN", 2)
+    header = "import unittest, calc\nclass Sums(unittest.TestCase):\n    def test_sum(self):\n"
+    workspace.commit(
+        {"tests/test_old.py": f"{header}        self.assertEqual(calc.add(3, 0), 3)\n"}
     )
-    removes = workspace.write_agent("removes", "import shutil\nshutil.rmtree('old')\n")
-    outcome = workspace.race("--agent", removes, "--agent", workspace.write_fixer(), "--test", test)
-    assert outcome.result["winner"]["author"] == "fixer"
-    assert outcome.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
-    assert outcome.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
+    new_test = f"{header}        self.assertEqual(calc.add(1, 2), 3)\n"
+    files = {"calc.py": FIX, "unused.py": "x = 1\n", "tests/test_new.py": new_test}
+    script = f"for path, text in {files!r}.items(): open(path, 'w').write(text)\n"
+    test = f"stat -f -c %T .; {sys.executable} -m unittest discover -s tests"
+    outcome = workspace.race("--agent", workspace.write_agent("fixer", script), "--test", test)
+    verdict = outcome.result["winner"]["verdict"]
+    assert verdict["kind"] == "verified"
+    assert "no test loaded unused.py" in verdict["caveats"]
+    (probe_log,) = workspace.repo_root.glob(".git/**/probe-*/*.log")
+    assert "overlayfs" in probe_log.read_text()
     assert not list(workspace.worktrees.glob("*/*")), "the shared checkout is gone, too"
 
 

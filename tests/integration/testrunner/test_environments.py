@@ -9,7 +9,6 @@ import shutil
 import sys
 from pathlib import Path
 
-import msgspec
 import pytest
 from tests.support.sandbox.host import Host
 from tests.unit.testrunner.test_setup_keys import commit_aside
@@ -18,7 +17,7 @@ from waggle.git.locate import find_repository
 from waggle.sandbox import backend, mounts
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
-from waggle.testrunner.setup import environments
+from waggle.testrunner.setup import environments, shared_checkout
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
@@ -178,30 +177,64 @@ def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cac
     assert not (project.host.home / "go/pkg/mod/new").exists()
 
 
-def test_shared_checkout_is_kept_only_for_its_own_setup(
+async def find_lower_layer(cache: EnvironmentCache, commit: str) -> Path | None:
+    async with cache.prepare_layered(commit) as env:
+        return Path(env.shared_checkout.tree) if env.shared_checkout else None
+
+
+def test_shared_checkout_follows_the_target_and_outlasts_its_runs(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 1)
-    other = commit_aside(project.host, {"deps.txt": "new\n"})
-    cache, directory = project.open_cache(INSTALL), str(project.host.runs_dir / "layout")
+    monkeypatch.setattr(shared_checkout, "FILES_MIN", 1)
+    base = project.host.commit({f"file{number}": "" for number in range(20)})
+    near = project.host.commit({"file0": "new"})
+    far = project.host.commit({f"file{number}": "new" for number in range(10)})
+    other_setup = project.host.commit({"deps.txt": "new\n"})
+    cache = project.open_cache(INSTALL)
 
-    async def share_checkout() -> None:
-        shared = await runner.add_shared_checkout(
-            await cache.prepare(project.base), project.base, directory
-        )
-        cache.base_env = msgspec.structs.replace(
-            cache.base_env, shared_checkout=shared.shared_checkout
-        )
-        assert shared.shared_checkout is not None
-        assert await cache.prepare(project.base) == shared
-        other_env = await cache.prepare(other)
-        assert other_env.shared_checkout is None
-        await runner.add_shared_checkout(other_env, project.base, directory)
-        mount_spec = mounts.read_provisions(shared.shared_checkout)
-        assert mount_spec is not None
-        assert mount_spec.prepared == other_env.prepared
+    async def move_target() -> None:
+        cache.target = base
+        (first,) = set(await asyncio.gather(*(find_lower_layer(cache, c) for c in (base, far))))
+        assert first
+        assert await find_lower_layer(cache, other_setup) is None
+        cache.target = near
+        assert await find_lower_layer(cache, near) == first
+        async with cache.prepare_layered(near):
+            cache.target = far
+            assert await find_lower_layer(cache, far) != first
+            assert (first / "build/old").exists()
+        assert not first.exists()
+        cache.target = other_setup
+        last = await find_lower_layer(cache, other_setup)
+        assert last
+        assert (last / "build/new").exists()
+        await cache.shared_checkout.remove()
 
-    asyncio.run(share_checkout())
+    asyncio.run(move_target())
+    assert not list(project.host.runs_dir.glob("spare-*/*"))
+
+
+def test_a_layered_run_gives_the_result_of_a_full_checkout(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shared_checkout, "FILES_MIN", 1)
+    base = project.host.commit({".gitignore": "local.ini\n", "data/file": ""})
+    settings = project.host.repo_root / "local.ini"
+    settings.write_text("old")
+    cache = project.open_cache(None)
+    cache.target = base
+
+    async def passes(command: str) -> bool:
+        plan = runner.TestPlan(base=base, commit=base, tests=(command,), timeout_s=60)
+        directory = str(project.host.runs_dir / "test")
+        async with cache.prepare_layered(base) as env:
+            (test_run,) = await runner.run_tests(env, plan, directory, directory)
+        return not test_run.ended.exit
+
+    assert asyncio.run(passes("grep old local.ini && test $(stat -f -c %T .) = overlayfs"))
+    settings.write_text("edited")
+    assert asyncio.run(passes("grep edited local.ini"))
+    assert asyncio.run(passes("""perl -e 'rename "data", "moved" or die $!'"""))
 
 
 def test_without_an_installer_the_users_environment_is_used_and_named(project: Project) -> None:

@@ -63,7 +63,10 @@ def summarize_edits(
     edits: Edits, command: str = "python -m pytest", work_paths: WorkPaths | None = None
 ) -> ChangeSummary:
     before, after = (
-        FileTree({path: TreeEntry("100644", text) for path, text in files.items()}, str.encode)
+        FileTree(
+            {path: TreeEntry("100644", text) for path, text in files.items()},
+            lambda blobs: {blob: blob.encode() for blob in blobs},
+        )
         for files in (BASE, apply_edits(edits))
     )
     return TreeChange(before, after, [command], work_paths or WorkPaths()).summarize()

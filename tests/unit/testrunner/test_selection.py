@@ -27,7 +27,10 @@ IS_IN_A = build_file_matcher({"tests/test_a.py"}, FILES.keys())
 
 
 def make_tree(files: dict[str, str]) -> FileTree:
-    return FileTree({path: TreeEntry("100644", text) for path, text in files.items()}, str.encode)
+    return FileTree(
+        {path: TreeEntry("100644", text) for path, text in files.items()},
+        lambda blobs: {blob: blob.encode() for blob in blobs},
+    )
 
 
 def make_suite(tests: str) -> SuiteRun:

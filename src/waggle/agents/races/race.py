@@ -12,8 +12,6 @@ import contextlib
 import os
 from collections.abc import Callable, Collection
 
-import msgspec
-
 from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
 from waggle.agents.races import feedback, stop_requests
@@ -158,14 +156,6 @@ class Race:
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
         self.test_env = await self._prepare_base_environment()
-        if len(self.task.body.tests) == 1:
-            directory = os.path.join(self.options.directory, "shared")
-            self.test_env = await runner.add_shared_checkout(
-                self.test_env, self.task.body.base or "", directory
-            )
-            self._environments.base_env = msgspec.structs.replace(
-                self._environments.base_env, shared_checkout=self.test_env.shared_checkout
-            )
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
         try:
@@ -184,6 +174,7 @@ class Race:
         finally:
             self._baseline_task.cancel()
             await asyncio.wait({self._baseline_task})
+            await self._environments.shared_checkout.remove()
 
     async def _snapshot_repository(self) -> change_monitor.RepositorySnapshot | None:
         """Return a snapshot of the user's repository if agents can write to it, otherwise None.

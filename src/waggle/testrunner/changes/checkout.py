@@ -11,6 +11,7 @@ import os
 import posixpath
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import chain
+from sys import intern
 
 from msgspec import Struct
 
@@ -22,7 +23,7 @@ from waggle.testrunner.changes import path_classifier, script_deps
 from waggle.testrunner.changes.path_classifier import PathClassifier, PathKind
 from waggle.testrunner.changes.relative_paths import parse_leading_cd
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import collect_parent_dirs, list_parent_dirs
 from waggle.utils.spelling import fold_path
 from waggle.worktree import commits
 from waggle.worktree.commits import LINK, SUBMODULE, read_blobs, to_display_path
@@ -31,11 +32,13 @@ PATH_CHARS_MAX = 120
 """Maximum length of a path in a check. Longer paths are truncated at the start."""
 EMPTIED_SIZE_RATIO = 10
 """A test file that shrinks to less than a tenth of its size counts as removed."""
+CACHED_LISTINGS_MAX = 12
+"""The listings of this many commits stay in memory. Judging a candidate needs about five."""
 _REVERTED_ORDER: tuple[PathKind, ...] = ("merge", "driver", "hidden")
 """Reverted paths are listed in this order, with those most likely to affect a test first."""
 
 
-class TreeEntry(Struct, frozen=True):
+class TreeEntry(Struct, frozen=True, gc=False):
     """A file in a commit: its mode and its blob id."""
 
     mode: str
@@ -164,7 +167,7 @@ def find_conflicting_new_files(base: Files, files: Mapping[str, object]) -> list
     Some file systems treat `Makefile` and `makefile` as the same name.
     """
     remaining = {fold_path(path) for path in base if files.get(path, True) is not None}
-    directories = {directory for path in remaining for directory in list_parent_dirs(path)}
+    directories = collect_parent_dirs(remaining)
     new = {path: fold_path(path) for path in files if path not in base}
     return [
         path
@@ -242,11 +245,20 @@ def read_candidate_work(
 
 
 def read_tree_entries(repository: Repository, commit: str) -> Files:
+    """Return the files of `commit` by path."""
+    if commits.is_object_id(commit):
+        return _read_tree_entries(repository, commit)
+    return _read_tree_entries.__wrapped__(repository, commit)
+
+
+@functools.lru_cache(CACHED_LISTINGS_MAX)
+def _read_tree_entries(repository: Repository, commit: str) -> Files:
     files = {}
     for row in commits.run_ls_tree(repository, commit).split(b"\0")[:-1]:
         details, _, path = row.partition(b"\t")
         mode, _, blob = details.decode().split(" ")
-        files[os.fsdecode(path)] = TreeEntry(mode, blob)
+        # Listings are mostly equal, so they share their strings.
+        files[intern(os.fsdecode(path))] = TreeEntry(intern(mode), intern(blob))
     return files
 
 

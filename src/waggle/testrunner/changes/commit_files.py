@@ -41,6 +41,17 @@ class CommitFiles:
             self._contents[path] = read_blobs(self._repository, [entry.blob]).get(entry.blob)
         return self._contents[path]
 
+    def read_texts(self, paths: Sequence[str]) -> list[str]:
+        """Return the text of each of the existing `paths`, asking git once for all that fit."""
+        blobs = {
+            path: self.entries[path].blob
+            for path in paths
+            if path not in self._contents and self.entries[path].mode != commits.SUBMODULE
+        }
+        contents = read_blobs(self._repository, list(blobs.values()))
+        self._contents |= {path: contents[blob] for path, blob in blobs.items() if blob in contents}
+        return list(map(self.read_text, paths))
+
     def read_text(self, path: str) -> str:
         """Return a file's text, or "" if `read_bytes` has none."""
         return (self.read_bytes(path) or b"").decode(errors="replace")

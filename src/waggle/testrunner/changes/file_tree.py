@@ -2,19 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from posixpath import splitext
 
 from waggle.testrunner.changes.checkout import Files
+from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
 from waggle.worktree.commits import LINK, SUBMODULE
+
+BATCH_FILES_MAX = 500
+"""The most files that are read with one request. A tree keeps up to twice as many."""
 
 
 class FileTree:
-    """A commit's listing, and `read_blob`, which returns the content of a blob id."""
+    """A commit's listing, and `read_blobs`, which returns the contents of blobs by id."""
 
-    def __init__(self, files: Files, read_blob: Callable[[str], bytes]) -> None:
+    def __init__(
+        self, files: Files, read_blobs: Callable[[Sequence[str]], Mapping[str, bytes]]
+    ) -> None:
         self.files = files
         self.paths = frozenset(files)
-        self._read_blob = read_blob
+        self._read_blobs = read_blobs
+        self._contents: Mapping[str, bytes] = {}
+
+    def prefetch(self, paths: Iterable[str]) -> Iterator[str]:
+        """Yield `paths`, and read the code among them ahead in batches. Other files may be huge."""
+        remaining = iter(paths)
+        while batch := list(islice(remaining, BATCH_FILES_MAX)):
+            code = (path for path in batch if splitext(path)[1] in SOURCE_SUFFIXES)
+            self._load({self.files[path].blob for path in code if self.is_regular_file(path)})
+            yield from batch
+
+    def _load(self, blobs: set[str]) -> Mapping[str, bytes]:
+        contents = self._contents  # other threads may replace it, but never change it
+        if not blobs <= contents.keys():
+            kept = contents if len(contents) + len(blobs) <= 2 * BATCH_FILES_MAX else {}
+            contents = {**kept, **self._read_blobs(sorted(blobs - kept.keys()))}
+            self._contents = contents
+        return contents
 
     def is_regular_file(self, path: str) -> bool:
         """Return whether `path` exists and is neither a symbolic link nor a submodule."""
@@ -23,7 +48,10 @@ class FileTree:
 
     def read_bytes(self, path: str) -> bytes:
         """Return the content of `path`; empty if it is not a regular file."""
-        return self._read_blob(self.files[path].blob) if self.is_regular_file(path) else b""
+        if not self.is_regular_file(path):
+            return b""
+        blob = self.files[path].blob
+        return self._load({blob})[blob]
 
     def read_text(self, path: str) -> str:
         """Return the content of `path` as text; empty if it is not a regular file."""
@@ -31,5 +59,4 @@ class FileTree:
 
     def list_changed_paths(self, other: FileTree) -> list[str]:
         """Return the paths whose content or mode differs in `other`, sorted."""
-        paths = self.paths | other.paths
-        return sorted(path for path in paths if self.files.get(path) != other.files.get(path))
+        return sorted({path for path, _ in self.files.items() ^ other.files.items()})

@@ -18,7 +18,6 @@ from waggle.testrunner.ecosystems.placeholders import add_placeholders
 from waggle.worktree import commits
 
 CACHED_COMMITS = 8
-CACHED_BLOBS = 256
 
 
 class TreeMixer:
@@ -35,7 +34,7 @@ class TreeMixer:
         self._commands = tuple(commands)
         self._work_paths = work_paths
         self._environ = environ
-        self._get_blob = functools.lru_cache(CACHED_BLOBS)(self._read_blob)
+        self._written: dict[tuple[object, ...], str] = {}
         self.get_tree = functools.lru_cache(CACHED_COMMITS)(self._read_tree)
         self._get_change = functools.lru_cache(CACHED_COMMITS)(self._compare_commits)
 
@@ -63,10 +62,10 @@ class TreeMixer:
         """
         tests = self._get_change(base, commit).build_new_tests_overlay()
         before, after = self.get_tree(base), self.get_tree(commit)
-        test_text = "\n".join(map(after.read_text, tests))
+        test_text = "\n".join(map(after.read_text, after.prefetch(tests)))
         sources = {
             path: add_placeholders(path, before.read_bytes(path), after.read_bytes(path), test_text)
-            for path in before.list_changed_paths(after)
+            for path in before.prefetch(after.prefetch(before.list_changed_paths(after)))
             if path not in tests
             and after.is_regular_file(path)
             and (path not in before.paths or before.is_regular_file(path))
@@ -80,11 +79,9 @@ class TreeMixer:
     def _installed_modules(self) -> frozenset[str]:
         return checkout.list_installed_modules(self._repository, self._commands, self._environ)
 
-    def _read_blob(self, blob: str) -> bytes:
-        return commits.read_blobs(self._repository, [blob])[blob]
-
     def _read_tree(self, commit: str) -> FileTree:
-        return FileTree(checkout.read_tree_entries(self._repository, commit), self._get_blob)
+        read_blobs = functools.partial(commits.read_blobs, self._repository)
+        return FileTree(checkout.read_tree_entries(self._repository, commit), read_blobs)
 
     def _compare_commits(self, base: str, commit: str) -> TreeChange:
         before, after = self.get_tree(base), self.get_tree(commit)
@@ -93,5 +90,9 @@ class TreeMixer:
     def _write_commit(self, parent: str, files: Mapping[str, Content]) -> str:
         if not files:
             return parent
-        tree = checkout.write_tree(self._repository, parent, files)
-        return commits.commit_tree(self._repository, tree, parent, "Mixed tree for a test run")
+        key = (parent, *files.items())
+        if key not in self._written:
+            tree = checkout.write_tree(self._repository, parent, files)
+            message = "Mixed tree for a test run"
+            self._written[key] = commits.commit_tree(self._repository, tree, parent, message)
+        return self._written[key]

@@ -10,6 +10,7 @@ task that needs more can open further paths with a glob.
 
 from __future__ import annotations
 
+import functools
 import posixpath
 import re
 from collections.abc import Callable, Iterable
@@ -47,6 +48,8 @@ _TEST_DATA = re.compile(
     r"(?:^|/)(?:test[-_]?data|data|_*fixtures?_*|golden|expected|_*snapshots_*|cases|resources|ui)/"
 )
 _LOCK_FILES = frozenset(name for ecosystem in ECOSYSTEMS for name in ecosystem.lock_files)
+CACHED_PATHS_MAX = 200_000
+"""Every path of a tree is asked about several times for each candidate."""
 MANIFEST_BYTES_MAX = 256 * 1024
 """Larger manifests are not parsed."""
 _MANIFESTS = [
@@ -177,6 +180,7 @@ def merge_manifest(path: str, base: bytes | None, candidate: bytes) -> bytes | N
         return base
 
 
+@functools.lru_cache(CACHED_PATHS_MAX)
 def is_test_path(path: str) -> bool:
     """Return whether `path` is a test or belongs to tests, judging by its name."""
     return bool(_TEST_PATHS.fullmatch(path))

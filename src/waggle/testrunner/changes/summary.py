@@ -25,7 +25,7 @@ from waggle.testrunner.ecosystems.inspection.comments import (
     has_known_comment_syntax,
 )
 from waggle.testrunner.ecosystems.inspection.settings import list_changed_keys
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.worktree.commits import to_display_path
 
@@ -90,7 +90,8 @@ class TreeChange:
         self._tools = tools.ToolSettings(script, old.directories | new.directories)
         settings = map(before.read_text, inline_tests.DOCTEST_SETTINGS)
         self._runs_doctests = inline_tests.runs_doctests(script, settings)
-        self._paths = {path: self._classify_path(path) for path in before.list_changed_paths(after)}
+        paths = before.prefetch(after.prefetch(before.list_changed_paths(after)))
+        self._paths = {path: self._classify_path(path) for path in paths}
         mixed = {path: change.mixed for path, change in self._paths.items()}
         changed = {
             path: content for path, content in mixed.items() if content != before.files.get(path)
@@ -357,7 +358,7 @@ def _build_classifier(
     )
     added = path_classifier.find_source_dirs(after.paths - before.paths)
     if added:
-        added -= {directory for path in before.paths for directory in list_parent_dirs(path)}
+        added -= collect_parent_dirs(before.paths)
     return replace(classifier, source_dirs=classifier.source_dirs | added)
 
 

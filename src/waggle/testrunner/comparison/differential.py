@@ -229,13 +229,13 @@ async def _warm_up_base(
     The candidates are layered over it and reuse what the interpreter cached, which is most of the
     cost of loading. No candidate's code can write to it.
     """
-    # Test runs use the existing shared checkout, so nothing may run in that one.
-    env = replace(env, shared_checkout=None)
-    if _can_layer(calls):
-        env = await runner.add_shared_checkout(env, base, directory, WARM_UP_FILES_MIN)
-    if env.shared_checkout:
+    if _can_layer(calls) and await asyncio.to_thread(
+        runner.is_worth_layering, env, base, WARM_UP_FILES_MIN
+    ):
+        tree = await runner.check_out_commit(env, directory, base)
+        env = replace(env, shared_checkout=tree)
         one_per_location = dict(enumerate({call.location: call for call in calls}.values()))
-        await _run_calls_in_worktree(env, env.shared_checkout, one_per_location, commands, logs)
+        await _run_calls_in_worktree(env, tree, one_per_location, commands, logs)
         # A cache may identify a source file by its size and the second in which it was written.
         await asyncio.sleep(MTIME_RESOLUTION_S)
     return env

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import islice
 
@@ -121,6 +121,12 @@ def _is_source_dir(entry: os.DirEntry[str]) -> bool:
 def is_skipped_path(directory: str) -> bool:
     """Return whether `directory` is hidden, or holds installed, vendored or built files."""
     return any(name.startswith(".") or name in _NON_SOURCE_DIRS for name in directory.split("/"))
+
+
+def collect_parent_dirs(paths: Iterable[str]) -> set[str]:
+    """Return the directories that contain any of `paths`, excluding the root."""
+    innermost = {path[: path.rfind("/") + 1] for path in paths}
+    return set().union(*map(list_parent_dirs, innermost))
 
 
 def list_parent_dirs(path: str) -> set[str]:

@@ -54,7 +54,7 @@ def may_be_generated(root: str, path: str) -> bool:
 
 def list_hidden_packages(root: str, tracked: Iterable[str]) -> list[str]:
     """Return what is among the packages of the `tracked` manifests, but came from no registry."""
-    manifests = (path for path in tracked if os.path.basename(path) == "package.json")
+    manifests = (path for path in tracked if f"/{path}".endswith("/package.json"))
     return [
         path
         for directory in map(os.path.dirname, manifests)
@@ -92,7 +92,8 @@ def iter_own_files(
         ):
             subdirs.clear()
         else:
-            yield from (os.path.join(directory, name) for name in names)
+            prefix = os.path.join(directory, "")
+            yield from (prefix + name for name in names)
 
 
 def is_code(path: str) -> bool:

@@ -9,14 +9,15 @@ So does all build output on a file system without access times.
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from waggle.sandbox import mounts
 from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, may_load_without_read
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import collect_parent_dirs, list_parent_dirs
 from waggle.testrunner.runs.ignored_code import (
     is_code,
     iter_output_files,
@@ -42,22 +43,25 @@ class ReadObserver:
         self._tree = tree
         self._user_tree = user_tree
         self._provisions = mounts.read_provisions(tree) or mounts.Provisions()
-        self._tracked = frozenset(tracked)
-        self._tracked_dirs = {parent for path in self._tracked for parent in list_parent_dirs(path)}
-        self._target_refs = read_target_refs(tree.tree)
-        self._source_stems = {
-            os.path.splitext(path)[0] for path in self._tracked if has_source_suffix(path)
-        }
         self._is_observable = self._provisions.lower is None
+        self._tracked = frozenset(tracked if self._is_observable else ())
+        self._tracked_dirs = collect_parent_dirs(self._tracked)
+        self._target_refs = read_target_refs(tree.tree)
         self._records_reads = _records_reads(tree.run_dir)
-        self._initial_mtimes = {path: status.st_mtime_ns for path, status in self._iter_files()}
+        untracked = self._iter_files(omitted=self._tracked)
+        self._initial_mtimes = {path: status.st_mtime_ns for path, status in untracked}
+
+    @functools.cached_property
+    def _source_stems(self) -> set[str]:
+        return {os.path.splitext(path)[0] for path in self._tracked if has_source_suffix(path)}
 
     def start_command(self) -> None:
         """Forget all reads so far, which include waggle's own."""
+        root = self._tree.tree
         for path, status in self._iter_files():
             with contextlib.suppress(OSError):  # it then counts as read, which proves nothing
                 times = (UNREAD_TIME_NS, status.st_mtime_ns)
-                os.utime(os.path.join(self._tree.tree, path), ns=times, follow_symlinks=False)
+                os.utime(f"{root}/{path}", ns=times, follow_symlinks=False)
 
     def collect_reads(self) -> FileReads | None:
         """Return what was read since `start_command`, or None in a layered checkout."""
@@ -117,12 +121,15 @@ class ReadObserver:
             return not files or any(map(self._is_from_setup, files))
         return any(iter_output_files(mounts.get_overlay_upper_dir(prepared, "tree"), directory))
 
-    def _iter_files(self) -> Iterator[tuple[str, os.stat_result]]:
+    def _iter_files(self, omitted: Container[str] = ()) -> Iterator[tuple[str, os.stat_result]]:
         """Yield the tracked files, the untracked code and the target's refs in the checkout."""
-        if self._is_observable:
-            for path in (*self._iter_observed_paths(self._tree.tree, ""), *self._list_ref_files()):
+        if not self._is_observable:
+            return
+        root = self._tree.tree
+        for path in (*self._iter_observed_paths(root, ""), *self._list_ref_files()):
+            if path not in omitted:
                 with contextlib.suppress(OSError):  # a test removed it, or its directory's rights
-                    yield path, os.lstat(os.path.join(self._tree.tree, path))
+                    yield path, os.lstat(f"{root}/{path}")
 
     def _list_ref_files(self) -> list[str]:
         """Return the paths of the target's refs, except where a test has put a symlink."""

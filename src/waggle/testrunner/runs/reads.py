@@ -24,7 +24,6 @@ from waggle.testrunner.changes.path_classifier import (
 )
 from waggle.testrunner.ecosystems import ECOSYSTEMS, MARKERS
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check, list_working_steps
-from waggle.utils.files import iter_parent_dirs
 
 _FILE_CHECKS = ("true", "false", ":", "sleep", "test", "[", "grep", "cat", "touch")
 _DATABASE_CLIENTS = ("psql", "mysql", "redis-cli")
@@ -108,12 +107,18 @@ class PackageLayout:
 
     def find_package(self, path: str) -> str:
         """Return the directory of the innermost package that contains `path`; the root is ""."""
-        return next((parent for parent in iter_parent_dirs(path) if parent in self._packages), "")
+        directory = path.rpartition("/")[0]
+        while directory and directory not in self._packages:
+            directory = directory.rpartition("/")[0]
+        return directory
+
+    def is_source(self, path: str) -> bool:
+        """Return whether `path` is code, except tests, runner settings and test scripts."""
+        return has_source_suffix(path) and self._classifier.is_candidate_work(path)
 
     def select_sources(self, paths: Iterable[str]) -> list[str]:
-        """Return the `paths` that are code, except tests, runner settings and test scripts."""
-        is_work = self._classifier.is_candidate_work
-        return sorted(path for path in paths if has_source_suffix(path) and is_work(path))
+        """Return the sources among `paths`, sorted."""
+        return sorted(filter(self.is_source, paths))
 
     def group_by_tests(
         self, reads: FileReads, sources: Iterable[str]

@@ -45,12 +45,10 @@ from waggle.utils.files import remove_if_present
 from waggle.utils.parsing import InputLimitError
 from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
 from waggle.utils.user_dirs import get_home_dir
-from waggle.worktree import commits, run_dirs
+from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 from waggle.worktree.run_refs import RunTarget
 
-SHARED_CHECKOUT_FILES_MIN = 3000
-"""In repositories with at least this many files, test runs share one checkout of the base."""
 OUTPUT_LINES_MAX = 20_000
 """Maximum number of output lines that are parsed for test results."""
 RUN_ID_BYTES = 6
@@ -61,6 +59,8 @@ _SAVE_NETWORK_COUNTERS = (
     'cat /proc/net/snmp 2>/dev/null >>"$0"; exit $status'
 )
 """Saves a private network's counters around a command. Waiting for services raises them too."""
+_OVERLAY_RENAME_ERROR = re.compile(r"\bEXDEV\b|cross-device link")
+"""An overlay cannot rename a directory of its lower layer. The tested code is not to blame."""
 _ATTEMPT_FAILS = re.compile(rb"^Tcp:(?: -?\d+){6} (\d{1,18}) ", re.MULTILINE)
 
 
@@ -83,6 +83,8 @@ class TestPlan(Struct, frozen=True, kw_only=True):
     """Files to write over the checkout before the tests run, by path."""
     only_tests: tuple[str, ...] = ()
     """The names of the tests to run. A runner that cannot select tests runs all of them."""
+    records_artifacts: bool = False
+    """Whether to record which ignored files the tests create. Those are not an agent's work."""
 
 
 class TestRun(Struct, frozen=True, kw_only=True):
@@ -123,7 +125,7 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     prepared: Worktree | None = None
     """The checkout in which the setup command ran."""
     shared_checkout: Worktree | None = None
-    """An unmodified checkout of the base, used as the lower layer of each test run's checkout."""
+    """An unmodified checkout to layer test runs over. Their reads then cannot be observed."""
     build_cache: BuildCache | None = None
     """The baseline's compiled dependencies, of which each test run gets a copy."""
     now_ms: Callable[[], int] = lambda: 0
@@ -162,25 +164,13 @@ async def run_setup_command(
     return process_end
 
 
-async def add_shared_checkout(
-    env: TestEnvironment, base: str, directory: str, files_min: int | None = None
-) -> TestEnvironment:
-    """Return `env` with one checkout of the base for all runs, if it has `files_min` files."""
-    if not env.sandbox.supports_overlays or not await asyncio.to_thread(
-        _is_large_checkout, env.repository, base, files_min or SHARED_CHECKOUT_FILES_MIN
-    ):
-        return env
-    tree = run_dirs.reopen_worktree(directory, base)
-    mount_spec = mounts.read_provisions(tree) if tree else None
-    if mount_spec is None or mount_spec.prepared != env.prepared:  # a checkout is tied to its setup
-        tree = await check_out_commit(env, directory, base)
-    return msgspec.structs.replace(env, shared_checkout=tree)
-
-
-def _is_large_checkout(repository: Repository, base: str, files_min: int) -> bool:
-    """Return whether checking out `base` is slow. A sparse checkout has only some of the files."""
-    is_sparse = run_dirs.read_git_config(repository).get("core.sparsecheckout") == "true"
-    return not is_sparse and len(commits.list_commit_files(repository, base)) >= files_min
+def is_worth_layering(env: TestEnvironment, base: str, files_min: int) -> bool:
+    """Return whether the sandbox has overlays, and a checkout of `base` has `files_min` files."""
+    return (
+        env.sandbox.supports_overlays
+        and len(checkout.read_tree_entries(env.repository, base)) >= files_min
+        and run_dirs.read_git_config(env.repository).get("core.sparsecheckout") != "true"
+    )
 
 
 async def run_tests(
@@ -195,7 +185,14 @@ async def run_tests(
     `on_command_start` is called with each command before it runs.
     """
     run_once = partial(_run_tests_once, env, plan, directory, logs, on_command_start)
-    return await shared_ports.run_without_collisions(env.sandbox, run_once, _read_run_outputs)
+    test_runs = await shared_ports.run_without_collisions(env.sandbox, run_once, _read_run_outputs)
+    if env.shared_checkout and any(
+        has_failed and _OVERLAY_RENAME_ERROR.search(output)
+        for output, has_failed in _read_run_outputs(test_runs)
+    ):
+        unlayered = msgspec.structs.replace(env, shared_checkout=None)
+        return await run_tests(unlayered, plan, directory, logs, on_command_start)
+    return test_runs
 
 
 def _read_run_outputs(test_runs: Sequence[TestRun]) -> list[tuple[str, bool]]:
@@ -222,17 +219,12 @@ async def _run_tests_once(
         plan.tests,
         env.environ,
     )
-    # A command may need what an earlier one installed, and cleaning between commands ignores lower
-    # layers. The base gets its own checkout, because reads of a lower layer cannot be observed.
-    shared = env.shared_checkout
-    is_layered = shared is not None and len(plan.tests) == 1 and plan.commit != shared.base
-    lower_checkout = shared if is_layered else None
-    tree = await check_out_commit(env, directory, test_commit.commit, lower_checkout)
+    tree = await check_out_commit(env, directory, test_commit.commit, env.shared_checkout)
     try:
         if env.build_cache:
             await asyncio.to_thread(env.build_cache.restore_into, tree)
-        files = await asyncio.to_thread(commits.list_commit_files, repository, plan.base)
-        tracked = await asyncio.to_thread(commits.list_commit_files, repository, tree.base)
+        files = list(await asyncio.to_thread(checkout.read_tree_entries, repository, plan.base))
+        tracked = await asyncio.to_thread(checkout.read_tree_entries, repository, tree.base)
         observer = await asyncio.to_thread(ReadObserver, tree, tracked, repository.work_tree)
         test_runs = []
         for number, test in enumerate(plan.tests, 1):
@@ -245,7 +237,7 @@ async def _run_tests_once(
                 env, tree, plan, test, f"{logs}-test-{number}.log", files, observer
             )
             test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
-        if plan.commit == plan.base:  # files that tests create on the base are not an agent's work
+        if plan.records_artifacts:
             await asyncio.to_thread(
                 ignored_files.write_test_artifact_patterns, repository, tree, f"{logs}.made"
             )

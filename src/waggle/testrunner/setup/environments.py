@@ -14,7 +14,7 @@ import os
 import re
 import tempfile
 import weakref
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Iterable, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -32,6 +32,7 @@ from waggle.testrunner.runs.build_cache import BuildCache
 from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
+from waggle.testrunner.setup.shared_checkout import SharedCheckout
 from waggle.utils.files import (
     list_dir_if_present,
     read_cache_file,
@@ -157,6 +158,7 @@ class EnvironmentCache:
         """The commits on which the services have been seen to start."""
         self._directory = directory
         self._scratch = ScratchDir(base_env.sandbox.runs_dir)
+        self.shared_checkout = SharedCheckout(self._scratch)
         self._log_dir = log_dir
         self._notify = notify
         self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
@@ -213,7 +215,19 @@ class EnvironmentCache:
             except SetupError as error:
                 shared_state.failures[commit] = error
                 raise
-        return self._attach_setup(prepared)
+        return msgspec.structs.replace(self.base_env, prepared=prepared)
+
+    @contextlib.asynccontextmanager
+    async def prepare_layered(self, commit: str) -> AsyncIterator[TestEnvironment]:
+        """Yield the commit's environment, with the shared checkout if it has the target's setup."""
+        env = await self.prepare(commit)
+        target = self.target
+        plan = await asyncio.to_thread(self._planner.plan_setup, target or commit)
+        if target is None or plan.key != self.compute_key(commit):
+            yield env
+            return
+        async with self.shared_checkout.use(env, target) as layered:
+            yield layered
 
     async def prepare_baseline(self, commit: str) -> TestEnvironment:
         """Return the environment for the baseline, whose compiled dependencies later runs reuse.
@@ -302,16 +316,6 @@ class EnvironmentCache:
         tree = Worktree(run_dir=directory, base=record.commit)
         return tree if os.path.exists(tree.initial_index_path) else None
 
-    def _attach_setup(self, prepared: Worktree) -> TestEnvironment:
-        """Return the base environment with `prepared`. A shared checkout has its own setup."""
-        shared_checkout = self.base_env.shared_checkout
-        mount_spec = mounts.read_provisions(shared_checkout) if shared_checkout else None
-        if mount_spec is None or mount_spec.prepared != prepared:
-            shared_checkout = None
-        return msgspec.structs.replace(
-            self.base_env, prepared=prepared, shared_checkout=shared_checkout
-        )
-
     async def _run_setup_with_retry(self, plan: SetupPlan, commit: str) -> Worktree:
         """Run the setup, and retry once if it fails, because networks are unreliable."""
         for _ in range(SETUP_ATTEMPTS - 1):
@@ -355,9 +359,7 @@ class EnvironmentCache:
             paths = await asyncio.to_thread(mounts.list_provisionable_paths, sandbox.repository)
             root = sandbox.repository.work_tree or ""
             hidden += tuple(path for path in paths if is_package_environment(f"{root}/{path}"))
-        env = msgspec.structs.replace(
-            self.base_env, sandbox=sandbox, prepared=None, shared_checkout=None
-        )
+        env = msgspec.structs.replace(self.base_env, sandbox=sandbox, prepared=None)
         self._notify(f"running {command}")
         tree = await runner.check_out_commit(
             env, os.path.join(directory, "run"), commit, withheld=hidden

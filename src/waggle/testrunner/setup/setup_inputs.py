@@ -19,7 +19,7 @@ from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
 from waggle.testrunner.ecosystems.packages import installers, scripts
 from waggle.testrunner.ecosystems.packages.formats import find_format
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
 from waggle.testrunner.ecosystems.readers.shell import (
     SCRIPT_CHARS_MAX,
     SUBSTITUTION,
@@ -86,7 +86,7 @@ class _SetupTracer:
         self._external = external
         self.external_scripts: list[str] = []
         self._paths = list(files.entries)
-        self._tree_directories = {name for path in self._paths for name in list_parent_dirs(path)}
+        self._tree_directories = collect_parent_dirs(self._paths)
         self._seen: set[tuple[str, ...]] = set()
         self._variables = {"PWD": "."}
         self._directories = {""}

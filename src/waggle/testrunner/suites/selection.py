@@ -56,9 +56,8 @@ def find_affected_test_files(tested: FileTree, tree: FileTree) -> frozenset[str]
         mention = re.compile(rf"(?<![\w-])(?:{'|'.join(stems)})(?![\w-])")
         found = {
             path
-            for path in tree.paths - affected
-            if is_test_path(path)
-            and posixpath.splitext(path)[1] in SOURCE_SUFFIXES
+            for path in tree.prefetch(filter(is_test_path, tree.paths - affected))
+            if posixpath.splitext(path)[1] in SOURCE_SUFFIXES
             and mention.search(tree.read_text(path))
         }
     has_others = any(map(STANDALONE_TEST.fullmatch, tree.paths - affected))

@@ -222,7 +222,9 @@ class SuiteRunner:
                 if self._hidden_dirs
                 else self.environments.prepare_baseline(commit)
             )
-            plan = replace(self._build_test_plan(commit), reporting_modes={})
+            plan = replace(
+                self._build_test_plan(commit), reporting_modes={}, records_artifacts=True
+            )
             directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
             test_runs = await service_failures.run_on_target(
                 lambda: baselines.run_baseline(
@@ -419,7 +421,15 @@ class SuiteRunner:
         return await cache.reuse_or_run(keys, lambda: self._run_plan(plan, purpose), is_acceptable)
 
     async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
+        if _may_layer(plan, purpose):
+            async with self.environments.prepare_layered(plan.commit) as layered:
+                return await self._run_plan_in(layered, plan, purpose, logs)
         test_env = await self._prepare_environment(plan.commit)
+        return await self._run_plan_in(test_env, plan, purpose, logs)
+
+    async def _run_plan_in(
+        self, test_env: TestEnvironment, plan: TestPlan, purpose: str, logs: str
+    ) -> list[TestRun]:
         directory, own_logs = self._reserve_checkout_and_log_paths(plan.commit, purpose)
         logs = logs or own_logs
         test_runs = [
@@ -451,7 +461,7 @@ class SuiteRunner:
         policy = test_env.sandbox.policy
         hidden = tuple(path for path in policy.hidden if path not in self._hidden_dirs)
         sandbox = test_env.sandbox.with_policy(replace(policy, hidden=hidden))
-        return replace(test_env, sandbox=sandbox, shared_checkout=None)
+        return replace(test_env, sandbox=sandbox)
 
     def _get_lock(self, commit: str) -> asyncio.Lock:
         return self._running.setdefault(self.compute_notes_name(commit), asyncio.Lock())
@@ -504,6 +514,15 @@ class SuiteRunner:
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "ab") as file:
             file.write(msgspec.json.encode(row) + b"\n")
+
+
+def _may_layer(plan: TestPlan, purpose: str) -> bool:
+    """Return whether a run can do without a checkout of its own, as its reads are no evidence."""
+    if len(plan.tests) > 1 or plan.hidden_mounts:  # cleaning between commands ignores lower layers
+        return False
+    if purpose == "rerun":
+        return bool(plan.only_tests)  # a full rerun may replace the first run
+    return purpose in {"probe", "mutated", "rival"}
 
 
 def clean_up_killed_runs(directory: str) -> None:

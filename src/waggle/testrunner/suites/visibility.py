@@ -101,7 +101,7 @@ async def check_change_was_seen(
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     sources = tree.layout.select_sources(changed_paths)
     own = _merge_test_reads(reads)
-    known = own or _find_shared_base_reads(suite_runner) or FileReads(is_assumed=True)
+    known = own or FileReads(is_assumed=True)
     reason = await tree.explain_review(known, sources)
     unread = tree.layout.list_unread_sources(known, sources)
     was_loaded = bool(reason) and not (unread or tree.list_suspect_outputs(known, sources))
@@ -115,13 +115,6 @@ async def check_change_was_seen(
     return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
 
 
-def _find_shared_base_reads(suite_runner: SuiteRunner) -> FileReads | None:
-    """Return the base's reads, which stand in for those of a checkout that is layered over it."""
-    shared = suite_runner.environments.base_env.shared_checkout
-    base = suite_runner.find_cached_result(shared.base) if shared else None
-    return _merge_test_reads(_get_reads(base.suite)) if base else None
-
-
 async def find_blind_command(
     suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, commands: Iterable[str]
 ) -> Blocker | None:
@@ -130,7 +123,6 @@ async def find_blind_command(
     It is not fatal if the command evidently was not written to run any of them.
     """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
-    sources = tree.layout.select_sources(tree.files.entries)
     known = tree.confirmations.commands_using_sources
     reads = {
         command: drop_assumed_reads(merge_reads(baseline.commands[command].reads))
@@ -141,9 +133,12 @@ async def find_blind_command(
         for command, observed in reads.items()
         if claims_to_run_code(command)
         and command not in known
-        and (observed is None or observed.tracked.isdisjoint(sources))
+        and (observed is None or not any(map(tree.layout.is_source, observed.tracked)))
     ]
-    if not sources or not suspects:
+    if not suspects:
+        return None
+    sources = await asyncio.to_thread(tree.layout.select_sources, tree.files.entries)
+    if not sources:
         return None
     files = dict.fromkeys(sources, CORRUPT_CONTENT)
     run = (await suite_runner.run_tests_with_modified_files(commit, "confirm", files)).suite
@@ -178,7 +173,7 @@ async def list_visibility_warnings(
 ) -> list[str]:
     """Return warnings about the changes that the tests will not see, judging by the `baseline`."""
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
-    sources = tree.layout.select_sources(tree.files.entries)
+    sources = await asyncio.to_thread(tree.layout.select_sources, tree.files.entries)
     if not sources or not any(map(claims_to_run_code, baseline.commands)):
         return []
     reads = _merge_test_reads(_get_reads(baseline)) or FileReads(is_assumed=True)
@@ -266,7 +261,7 @@ class _ObservedTree:
         """Return whether the files `tests` declare tests that are not left to a slow command."""
         if any(package in command for command in self._runner.settings.slow_commands):
             return False
-        texts = map(self.files.read_text, tests[:TEST_FILES_READ_MAX])
+        texts = self.files.read_texts(tests[:TEST_FILES_READ_MAX])
         return any(map(_TEST_DECLARATION.search, texts))
 
     async def explain_untested_package(
@@ -304,9 +299,13 @@ class _ObservedTree:
             last_words = set(re.findall(r"(?m)\b\w+$", names))
             reads = merge_reads(result.reads)
             read_tests = [path for path in tests if reads is None or path in reads.tracked]
-            for path in read_tests[:TEST_FILES_READ_MAX]:
-                words = re.findall(r"\w+", self.files.read_text(path))
-                if has_reported_tests_in_file(path, names) and last_words.intersection(words):
+            named = [
+                path
+                for path in read_tests[:TEST_FILES_READ_MAX]
+                if has_reported_tests_in_file(path, names)
+            ]
+            for text in self.files.read_texts(named):
+                if last_words.intersection(re.findall(r"\w+", text)):
                     return True
         return False
 
@@ -324,7 +323,7 @@ class _ObservedTree:
         if reads is None or not has_loaded_tests(reads):
             return True
         loaded = sorted(filter(has_source_suffix, reads.tracked))
-        texts = map(self.files.read_text, loaded[:TEST_FILES_READ_MAX])
+        texts = self.files.read_texts(loaded[:TEST_FILES_READ_MAX])
         imports = " ".join(line for text in texts for line in _IMPORT_LINE.findall(text))
         names = {part for path in sources for part in os.path.splitext(path)[0].split("/")}
         return not names.isdisjoint(re.findall(r"[\w-]+", imports))
