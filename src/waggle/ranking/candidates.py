@@ -15,6 +15,7 @@ from waggle.utils.ids import require_unique_match
 from waggle.utils.sqlite import query_int
 from waggle.view.view import (
     Tables,
+    build_filter_sql,
     build_name_id_sql,
     build_name_join_sql,
     decode_json_strings,
@@ -477,19 +478,37 @@ class LandableCandidate(Struct, frozen=True):
 
 
 def list_landable(
-    db: sqlite3.Connection, trusted_replicas: Iterable[str]
+    db: sqlite3.Connection, trusted_replicas: Iterable[str], tasks: Iterable[str] | None = None
 ) -> list[LandableCandidate]:
     """Return the candidates of trusted replicas that have both a commit and a base."""
+    condition, ids = build_filter_sql("c.task", tasks)
     rows = db.execute(
         f"""SELECT c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
         c.person, c.review, c.repeats, c.message, c.held_for
         FROM candidate c {build_name_join_sql("a", "c.author")}
-        WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
-        AND c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}
+        WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL AND {condition}
+        AND +c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}
         ORDER BY c.at, c.id""",
-        (encode_json_array(trusted_replicas),),
+        (ids, encode_json_array(trusted_replicas)),
     )
     return [LandableCandidate(*row[:-1], decode_json_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
+
+
+def list_task_ids(db: sqlite3.Connection) -> list[str]:
+    """Return the task of every candidate, even if that task has not arrived."""
+    return (db.execute("SELECT group_concat(task, ' ') FROM candidate").fetchone()[0] or "").split()
+
+
+def list_tasks_of(db: sqlite3.Connection, ids: Iterable[str]) -> set[str]:
+    """Return the tasks of those `ids` that are candidates."""
+    query = "SELECT task FROM candidate WHERE id IN (SELECT value FROM json_each(?))"
+    return {task for (task,) in db.execute(query, (encode_json_array(ids),))}
+
+
+def list_tasks_published_between(db: sqlite3.Connection, first: int, last: int) -> set[str]:
+    """Return the tasks that got a candidate between the timestamps `first` and `last`."""
+    query = "SELECT task FROM candidate WHERE at BETWEEN ? AND ?"
+    return {task for (task,) in db.execute(query, (first, last))}
 
 
 def count_untrusted_worker_candidates(

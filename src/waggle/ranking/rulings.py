@@ -13,7 +13,7 @@ from waggle.log.statements import SignedStatement
 from waggle.ranking.candidates import Text
 from waggle.utils.grouping import group_pairs
 from waggle.utils.sqlite import query_int
-from waggle.view.view import Tables, build_upsert_sql, encode_json_array
+from waggle.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array
 
 
 class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -158,12 +158,15 @@ def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce
     }
 
 
-def get_rejection_times(db: sqlite3.Connection) -> dict[str, int]:
+def get_rejection_times(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> dict[str, int]:
     """Return every rejected candidate with the time of its rejection in milliseconds."""
-    tasks = db.execute("SELECT DISTINCT task FROM verdict WHERE rejects").fetchall()
+    condition, ids = build_filter_sql("task", tasks)
+    rows = db.execute(f"SELECT DISTINCT task FROM verdict WHERE rejects AND {condition}", (ids,))
     return {
         candidate: rejection.made
-        for (task,) in tasks
+        for (task,) in rows.fetchall()
         for candidate, rejection in get_rejections(db, task).items()
     }
 
@@ -191,6 +194,13 @@ def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[Pa
     query = """SELECT task, candidate, rejects, made FROM past_decision WHERE at <= ?
       ORDER BY made, rejects, id"""
     return group_pairs((task, PastDecision(*row)) for task, *row in db.execute(query, (until,)))
+
+
+def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]:
+    """Return the tasks of which one or all candidates were rejected since `since_ms`."""
+    query = """SELECT task FROM ruling WHERE made >= ?1 AND candidate IS NULL
+        UNION SELECT task FROM verdict WHERE made >= ?1 AND rejects"""
+    return {task for (task,) in db.execute(query, (since_ms,))}
 
 
 def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

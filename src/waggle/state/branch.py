@@ -23,7 +23,13 @@ from waggle.log.entry import (
     LeaseSeconds,
     Oid,
 )
-from waggle.view.view import Tables, build_upsert_sql, decode_json_strings, encode_json_array
+from waggle.view.view import (
+    Tables,
+    build_filter_sql,
+    build_upsert_sql,
+    decode_json_strings,
+    encode_json_array,
+)
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
@@ -155,6 +161,8 @@ CREATE TABLE tree_claim(tree TEXT, tests TEXT, writer TEXT, at INTEGER NOT NULL,
 CREATE TABLE tree_check(tree TEXT, tests TEXT, replica TEXT, exit INTEGER NOT NULL, ran INTEGER,
   fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, flaky TEXT NOT NULL,
   output TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
+CREATE INDEX tree_check_at ON tree_check(tests, at);
+CREATE INDEX tree_check_flaky ON tree_check(at) WHERE flaky <> '[]';
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
   failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
@@ -163,6 +171,7 @@ CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
 CREATE TABLE landing(at INTEGER, replica TEXT, candidate TEXT, step TEXT, commit_id TEXT, onto TEXT,
   is_local INTEGER, PRIMARY KEY(at, replica, candidate, step, commit_id, onto, is_local))
   WITHOUT ROWID;
+CREATE INDEX landing_candidate ON landing(candidate);
 CREATE TABLE queue_rules(replica TEXT PRIMARY KEY, rules INTEGER NOT NULL, at INTEGER NOT NULL)
   WITHOUT ROWID;
 """
@@ -260,19 +269,36 @@ class TreeTestResult(Struct, frozen=True):
 
 
 def list_tree_test_results(
-    db: sqlite3.Connection, tests_digest: str, trusted: Iterable[str]
+    db: sqlite3.Connection,
+    tests_digest: str,
+    trusted: Iterable[str],
+    trees: Iterable[str] | None = None,
 ) -> list[TreeTestResult]:
-    """Return the `trusted` devices' test results for trees, for the given test commands."""
+    """Return the `trusted` devices' results of the given test commands for `trees`, or all."""
+    condition, ids = build_filter_sql("tree", trees)
     rows = db.execute(
         "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at FROM tree_check"
-        " WHERE tests = ? AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
-        (tests_digest, encode_json_array(trusted)),
+        f" WHERE +tests = ? AND replica IN (SELECT value FROM json_each(?)) AND {condition}"
+        " ORDER BY at, replica",
+        (tests_digest, encode_json_array(trusted), ids),
     )
     decode = decode_json_strings
     return [
         TreeTestResult(tree, replica, status, ran, fails, decode(failing), decode(flaky), ms, at)
         for tree, replica, status, ran, fails, failing, flaky, ms, at in rows
     ]
+
+
+def list_recent_trees(
+    db: sqlite3.Connection, tests_digest: str, count: int, flaky_since: int
+) -> list[str]:
+    """Return the trees of the last `count` results, and of flaky ones since `flaky_since`."""
+    rows = db.execute(
+        """SELECT tree FROM (SELECT tree FROM tree_check WHERE tests = ? ORDER BY at DESC LIMIT ?)
+        UNION ALL SELECT tree FROM tree_check WHERE flaky <> '[]' AND at >= ?""",
+        (tests_digest, count, flaky_since),
+    )
+    return [tree for (tree,) in rows]
 
 
 def read_breaking_candidates(
@@ -314,12 +340,15 @@ def read_latest_blame_by_candidate(
     }
 
 
-def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, int]:
+def read_race_winners(
+    db: sqlite3.Connection, trusted: Iterable[str], candidates: Iterable[str] | None = None
+) -> dict[str, int]:
     """Return the candidates that won races on `trusted` devices, each with the time of that."""
+    condition, ids = build_filter_sql("candidate", candidates)
     rows = db.execute(
         "SELECT candidate, max(at) FROM result_chosen"
-        " WHERE replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
-        (encode_json_array(trusted),),
+        f" WHERE +replica IN (SELECT value FROM json_each(?)) AND {condition} GROUP BY candidate",
+        (encode_json_array(trusted), ids),
     )
     return dict(rows.fetchall())
 
@@ -350,15 +379,19 @@ class LandingRecord(Struct, frozen=True, order=True, gc=False):
 
 
 def read_landing_records(
-    db: sqlite3.Connection, trusted: Iterable[str], extra: Iterable[LandingRecord] = ()
+    db: sqlite3.Connection,
+    trusted: Iterable[str],
+    extra: Iterable[LandingRecord] = (),
+    candidates: Iterable[str] | None = None,
 ) -> dict[str, list[LandingRecord]]:
     """Return each candidate's landings, and its started ones without an outcome, oldest first.
 
     The records are those of `trusted` devices, and `extra`. A new offer cancels all before it.
     """
+    condition, ids = build_filter_sql("candidate", candidates)
     rows = db.execute(
-        "SELECT * FROM landing WHERE replica IN (SELECT value FROM json_each(?))",
-        (encode_json_array(trusted),),
+        f"SELECT * FROM landing WHERE replica IN (SELECT value FROM json_each(?)) AND {condition}",
+        (encode_json_array(trusted), ids),
     )
     in_force: dict[str, list[LandingRecord]] = {}
     for record in sorted([*starmap(LandingRecord, rows), *extra]):

@@ -120,7 +120,7 @@ def filter_modified_tasks(db: sqlite3.Connection, tasks: Sequence[str]) -> set[s
 
 
 def read_sole_edits(
-    db: sqlite3.Connection, fields: Iterable[Field]
+    db: sqlite3.Connection, fields: Iterable[Field], tasks: Iterable[str] | None
 ) -> dict[tuple[str, str], FieldWrite | None]:
     """Return every edited one of `fields` by task and field, with its head if that is obvious.
 
@@ -133,7 +133,7 @@ def read_sole_edits(
         or field == "depends"
         or (field == "state" and not _is_progress_report(write))
         else write
-        for (task, field), write in _FIELDS.read_sole_writes(db, fields).items()
+        for (task, field), write in _FIELDS.read_sole_writes(db, fields, tasks).items()
     }
 
 

@@ -24,7 +24,13 @@ from typing import Generic, Protocol, TypeVar
 from msgspec import Struct
 
 from waggle.utils.sqlite import query_int
-from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
+from waggle.view.view import (
+    Tables,
+    build_filter_sql,
+    build_name_id_sql,
+    build_name_join_sql,
+    encode_json_array,
+)
 
 ALWAYS = 2**63 - 1
 """The `until` of a head, which nothing supersedes."""
@@ -392,21 +398,22 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         return {attribute for (attribute,) in rows}
 
     def read_sole_writes(
-        self, db: sqlite3.Connection, attributes: Iterable[str]
+        self, db: sqlite3.Connection, attributes: Iterable[str], subjects: Iterable[str] | None
     ) -> dict[tuple[str, str], W | None]:
         """Return the registers of `attributes` by subject and attribute, in one query.
 
         The value is the register's write if it has only one, which supersedes a write that has the
-        subject's id. Otherwise it is None.
+        subject's id. Otherwise it is None. `subjects` limits the result, unless it is None.
         """
         name = self._name
+        condition, ids = build_filter_sql("r.subject", subjects)
         rows = db.execute(
             f"""SELECT {_COLUMNS}, count(*) = 1 AND f.{_HEAD} AND EXISTS(SELECT 1
               FROM {name}_awaited a WHERE a.register = r.n AND a.id = r.subject)
             FROM {name}_register r JOIN {name} f ON f.register = r.n
             {build_name_join_sql("w", "f.writer")}
-            WHERE r.attribute IN (SELECT value FROM json_each(?)) GROUP BY r.n""",
-            (encode_json_array(attributes),),
+            WHERE r.attribute IN (SELECT value FROM json_each(?)) AND {condition} GROUP BY r.n""",
+            (encode_json_array(attributes), ids),
         )
         return {(row[1], row[2]): self._make_write(row[:-1]) if row[-1] else None for row in rows}
 

@@ -12,7 +12,13 @@ from msgspec import Meta, Struct
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
 from waggle.utils.clock import make_timestamp
 from waggle.utils.sqlite import query_int
-from waggle.view.view import Tables, build_upsert_sql, decode_json_strings, encode_json_array
+from waggle.view.view import (
+    Tables,
+    build_filter_sql,
+    build_upsert_sql,
+    decode_json_strings,
+    encode_json_array,
+)
 
 EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
 """How a run ended.
@@ -368,9 +374,13 @@ def _select_planned_runs(
     return [PlannedRun(*(*row[:7], decode_json_strings(row[7]), *row[8:])) for row in rows]
 
 
-def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
-    """Return all runs that workers planned, in planning order."""
-    return _select_planned_runs(db, "WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica")
+def list_worker_runs(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> list[PlannedRun]:
+    """Return the runs that workers planned for `tasks`, or for all, in planning order."""
+    condition, ids = build_filter_sql("p.task", tasks)
+    clauses = f"WHERE p.stood_on IS NOT NULL AND {condition} ORDER BY p.at, p.replica"
+    return _select_planned_runs(db, clauses, ids)
 
 
 def list_rebase_runs(db: sqlite3.Connection, task: str) -> list[PlannedRun]:
@@ -557,11 +567,15 @@ def list_latest_checkpoints(db: sqlite3.Connection, task: str) -> list[LatestChe
     return [LatestCheckpoint(*row) for row in rows]
 
 
-def iter_all_latest_checkpoints(db: sqlite3.Connection) -> Iterator[tuple[str, LatestCheckpoint]]:
-    """Yield the task and the latest checkpoint of every run, ordered by task and run."""
+def iter_all_latest_checkpoints(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> Iterator[tuple[str, LatestCheckpoint]]:
+    """Yield the task and the latest checkpoint of every run of `tasks`, by task and run."""
+    condition, ids = build_filter_sql("task", tasks)
     rows = db.execute(
         "SELECT task, run, writer, commit_id, n, size, at, note FROM checkpoint"
-        " ORDER BY task, run, writer"
+        f" WHERE {condition} ORDER BY task, run, writer",
+        (ids,),
     )
     return ((row[0], LatestCheckpoint(*row[1:])) for row in rows)
 

@@ -26,7 +26,7 @@ from waggle.state.tasks import (
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
 from waggle.utils.sqlite import query_int
-from waggle.view.view import encode_json_array
+from waggle.view.view import build_filter_sql, encode_json_array
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
 _ORDER = "ORDER BY priority, at, id"
@@ -95,6 +95,7 @@ def list_tasks(
     labels: Sequence[str] = (),
     conflicts: bool = False,
     removed: bool = False,
+    ids: Iterable[str] | None = None,
 ) -> list[Task]:
     """Return up to `limit` (-1 for all) tasks that match every filter, by priority and age."""
     conditions = [] if removed else ["visible = 1"]
@@ -104,8 +105,44 @@ def list_tasks(
     if conflicts:
         conditions.append("conflicts > 0")
     condition = " AND ".join(conditions or ["1"]) + _LABEL_FILTER * len(labels)
-    query = f"SELECT {COLUMNS} FROM task WHERE {condition} {_ORDER} LIMIT ?"
-    return [row_to_task(db, row) for row in db.execute(query, (*values, limit))]
+    has_id, id_list = build_filter_sql("id", ids)
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} AND {has_id} {_ORDER} LIMIT ?"
+    return [row_to_task(db, row) for row in db.execute(query, (*values, id_list, limit))]
+
+
+def list_task_ids(db: sqlite3.Connection) -> list[str]:
+    """Return the id of every task. One row is several times faster than one for each."""
+    return (db.execute("SELECT group_concat(id, ' ') FROM task").fetchone()[0] or "").split()
+
+
+def list_tasks_with_open_title(db: sqlite3.Connection) -> list[Task]:
+    """Return the open tasks, and the other visible ones that have the title of an open one."""
+    titles = f"SELECT {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
+    query = f"SELECT {COLUMNS} FROM task WHERE +visible = 1 AND {_TITLE} IN ({titles})"
+    return [row_to_task(db, row) for row in db.execute(query)]
+
+
+def add_dependencies_and_parents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with their direct dependencies and the tasks whose agents added them."""
+    rows = db.execute(
+        """WITH given(id) AS (SELECT value FROM json_each(?)) SELECT id FROM given
+        UNION SELECT needs FROM task_dep WHERE task IN given
+        UNION SELECT json_extract(body, '$.parent') FROM task WHERE id IN given""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows if task}
+
+
+def add_dependent_answer_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with the answer tasks that depend on them, also through each other."""
+    rows = db.execute(
+        f"""WITH RECURSIVE found(id) AS (SELECT value FROM json_each(?)
+          UNION SELECT task.id FROM found CROSS JOIN task_dep ON needs = found.id
+          CROSS JOIN task ON task.id = task_dep.task WHERE {WANTS_ANSWER})
+        SELECT id FROM found""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
 
 
 def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> list[Task]:

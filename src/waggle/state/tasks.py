@@ -219,12 +219,11 @@ def list_removed_tasks(db: sqlite3.Connection) -> list[Task]:
     return [row_to_task(db, row) for row in rows]
 
 
-def list_answer_tasks(db: sqlite3.Connection) -> list[Task]:
-    """Return the tasks whose result is a text, unless they were dropped or removed."""
+def list_answer_tasks(db: sqlite3.Connection, skipped: Container[str] = ()) -> list[Task]:
+    """Return the tasks whose result is a text, unless they are dropped, removed or `skipped`."""
     condition = f"{WANTS_ANSWER} AND +visible = 1 AND +state <> 'dropped'"
-    return [
-        row_to_task(db, row) for row in db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}")
-    ]
+    rows = db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}")
+    return [row_to_task(db, row) for row in rows if row[0] not in skipped]
 
 
 def find_default_task(
@@ -295,14 +294,14 @@ def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
 
 
 def read_latest_edits(
-    db: sqlite3.Connection, names: Iterable[Field]
+    db: sqlite3.Connection, names: Iterable[Field], tasks: Iterable[str] | None = None
 ) -> dict[tuple[str, str], FieldWrite]:
     """Return the latest head of the fields `names` by task and field, unless it is the task's add.
 
     Most tasks were only added and finished, and need no query of their own.
     """
     edits: dict[tuple[str, str], FieldWrite] = {}
-    for (task, name), sole_edit in fields.read_sole_edits(db, names).items():
+    for (task, name), sole_edit in fields.read_sole_edits(db, names, tasks).items():
         head = sole_edit
         if head is None and db.execute("SELECT 1 FROM task WHERE id=?", (task,)).fetchone():
             head = read_task_fields(db, task)[cast("Field", name)].latest_head

@@ -30,7 +30,7 @@ from waggle.utils.sqlite import (
     DisposableDatabase,
     open_transaction,
 )
-from waggle.view import accepted_vector, pools, trust
+from waggle.view import accepted_vector, mentions, pools, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
 VIEW_DIR = "view"
@@ -40,7 +40,7 @@ FOLD_CACHE_KIB = 64 * 1024
 """The page cache after FOLD_CACHE_ENTRIES_MIN entries. Folding touches pages in random order."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
-_VERSION = 7
+_VERSION = 8
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
@@ -261,6 +261,7 @@ class View:
         for schema in (
             _SCHEMA,
             accepted_vector.SCHEMA,
+            mentions.SCHEMA,
             trust.SCANNED_SCHEMA,
             *(fold.schema for fold in self.folds),
         ):
@@ -391,6 +392,7 @@ class View:
             batch = [entry for kind in fold.kinds for entry in by_kind.get(kind, ())]
             if batch:
                 fold.apply(self.tables, batch)
+        mentions.record_mentions(self.db, entries)
 
     def compute_digest(self) -> str:
         """Return a digest of all rows that does not depend on the order of the entries."""
@@ -434,6 +436,13 @@ decode_json_strings = msgspec.json.Decoder(tuple[str, ...]).decode
 def encode_json_array(values: Iterable[int | str]) -> str:
     """Encode `values` as the parameter of `json_each(?)`."""
     return msgspec.json.encode([*values]).decode()
+
+
+def build_filter_sql(column: str, values: Iterable[str] | None) -> tuple[str, str]:
+    """Return a condition that `column` is in `values`, and its parameter. None allows any value."""
+    if values is None:
+        return "? = ''", ""
+    return f"{column} IN (SELECT value FROM json_each(?))", encode_json_array(values)
 
 
 def encode_json_object(values: Mapping[int, int | str]) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
@@ -17,12 +19,15 @@ _BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
 """Under any other name than a worker's, a state would count as a person's decision."""
 
 
-def record_answer_states(space: LocalSpace) -> bool:
-    """Mark answer tasks as done or as open again, and return whether anything was written."""
+def record_answer_states(space: LocalSpace, settled: Container[str] = ()) -> bool:
+    """Mark answer tasks as done or as open again, and return whether anything was written.
+
+    The `settled` tasks are known to need neither.
+    """
     drafts = []
     with space.lift_view_filter():
         reader = AnswerReader(space)
-        for task in list_answer_tasks(space.refresh_view()):
+        for task in list_answer_tasks(space.refresh_view(), settled):
             chosen = reader.read_decision(task).chosen
             if edit := _build_state_edit(space, task, chosen.id if chosen else None):
                 drafts.append(Draft(body=edit))

@@ -186,17 +186,23 @@ def _refresh_integration_branch(context: Context) -> None:
     has_settings = os.path.exists(os.path.join(context.repository.store_dir, "work.json"))
     if not (has_settings or has_worker_candidates(context.space.refresh_view())):
         return
-    from waggle.workqueue.workers.idle_refresh import refresh_unless_current
+    from waggle.workqueue.integration.work_settings import load_settings
+    from waggle.workqueue.workers.idle_refresh import QueueRefresher
 
     def refresh() -> Snapshot:
         from waggle.commands.landing.land import refresh_queue_snapshot  # slow to import
 
-        return refresh_queue_snapshot(context)
+        return refresh_queue_snapshot(context, is_complete=False)
 
+    refresher = QueueRefresher(
+        context.space, context.environ, lambda text: context.emit("warning", text)
+    )
     try:
-        refresh_unless_current(
-            context.space, context.environ, refresh, lambda text: context.emit("warning", text)
-        )
+        settings = load_settings(context.space.store_dir)
+        if refresher.is_current(settings.onto if settings else ""):
+            refresher.update_status_time()
+        else:
+            refresher.refresh(refresh)
     except WaggleError as error:
         context.emit("warning", f"waggle/next was not updated: {error.message}. {error.next_step}")
 

@@ -84,7 +84,9 @@ OntoOpt = Annotated[
 ]
 
 
-def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
+def refresh_queue_snapshot(
+    context: Context, onto: str = "", *, is_complete: bool = True
+) -> Snapshot:
     """Rebuild `waggle/next` from the local log and return the snapshot."""
     settings = load_or_create_work_settings(context, onto)
     if onto and {*load_targets(context.space).by_task.values()} == {settings.onto}:
@@ -95,6 +97,7 @@ def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
         settings,
         context.environ,
         context.make_command_portable,
+        is_complete=is_complete,
     )
     if snapshot.target.renamed_from:
         context.emit("warning", describe_rename(snapshot.target))
@@ -116,7 +119,9 @@ def next_(
     The integration branch `waggle/next` is the target branch plus one commit for each accepted
     candidate. Each further target has its own, `waggle/onto/BRANCH/next`.
     """
-    snapshot = refresh_queue_snapshot(context, _choose_branch_argument(onto, branch))
+    snapshot = refresh_queue_snapshot(
+        context, _choose_branch_argument(onto, branch), is_complete=False
+    )
     return build_branch_model(context.space, snapshot)
 
 

@@ -157,7 +157,8 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     placed = [queue.candidates[candidate].task for candidate in branch.candidates]
     links = read_forge_links(space)
     results = [_build_task_status_model(space, snapshot, task, placed, links) for task in placed]
-    counts = Counter[str](task.state for task in scheduled.values())
+    states = snapshot.list_states()
+    counts = Counter(states.values())
     unfinished = [
         _build_task_status_model(space, snapshot, task.task, placed, links)
         for task in scheduled.values()
@@ -167,7 +168,6 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     order = {candidate: n for n, candidate in enumerate(snapshot.review_branch.candidates)}
     finished = [task for task in unfinished if task.result]
     finished.sort(key=lambda task: order.get(task.result or "", len(order)))
-    states = {task: item.state for task, item in scheduled.items()}
     races = select_races_outside_queue(list_race_tasks(space.refresh_view()), states, placed)
     return BranchShape(
         onto=snapshot.target.name,

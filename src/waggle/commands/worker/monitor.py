@@ -60,7 +60,7 @@ class WorkerMonitor:
     def observe(self, snapshot: Snapshot, running: int) -> None:
         """Update the metrics from `snapshot`, and report what has begun to wait for a person."""
         self._snapshot = snapshot
-        self._metrics.record_refresh((item.state for item in snapshot.tasks.values()), running)
+        self._metrics.record_refresh(snapshot.list_states().values(), running)
         for item in snapshot.tasks.values() if self._notifier else ():
             task, title = item.task, snapshot.queue.tasks[item.task].title
             if item.state == "needs_input" and task in self._asking_tasks:
@@ -89,8 +89,8 @@ class WorkerMonitor:
 
     def report_end(self, status: int, error: WaggleError | None = None) -> None:
         """Report that the worker exits with `status`, because of `error` if there is one."""
-        tasks = self._snapshot.tasks.values() if self._snapshot else ()
-        counts = dict(sorted(Counter(item.state for item in tasks).items()))
+        states = self._snapshot.list_states().values() if self._snapshot else ()
+        counts = dict(sorted(Counter(states).items()))
         summary = ", ".join(f"{count} {state.replace('_', ' ')}" for state, count in counts.items())
         message = error.message if error else f"the worker finished: {summary or 'no tasks'}"
         self._send("finished", message, exit=status, error=error and error.code, tasks=counts)

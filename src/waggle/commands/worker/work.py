@@ -198,6 +198,7 @@ def _process_queue(
             ) from error
         finally:
             context.space.commit_journal()
+    states = summary.snapshot.list_states()
     return QueueRunResult(
         started=summary.started,
         landed=list(summary.landed),
@@ -207,9 +208,7 @@ def _process_queue(
         forge_problems=poller.problems,
         not_started=summary.not_started,
         pushed=summary.is_pushed,
-        effects=tuple(
-            row for row in list_effect_tasks(context.space) if row.task in summary.snapshot.tasks
-        ),
+        effects=tuple(row for row in list_effect_tasks(context.space) if row.task in states),
     )
 
 

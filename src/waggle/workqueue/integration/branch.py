@@ -212,11 +212,7 @@ class _BranchBuilder:
     def _partition_landed(self) -> tuple[list[str], list[str]]:
         """Return the landed candidates that stay and those to revert, each in landing order."""
         candidates = self.queue_state.candidates
-        kept = [
-            item
-            for item in self.on_target
-            if candidates[item].is_declined or not candidates[item].rejected
-        ]
+        kept = [item for item in self.on_target if not candidates[item].must_be_reverted]
         tasks = {candidates[item].task for item in kept}
         removed_tasks = {candidates[item].task for item in self.on_target} - tasks
         changed = True

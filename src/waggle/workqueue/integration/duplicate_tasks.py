@@ -11,7 +11,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
 from waggle.state.fields import list_current_writes
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskRemove
-from waggle.state.task_lists import list_dependents
+from waggle.state.task_lists import list_dependents, list_tasks_with_open_title
 from waggle.state.tasks import Task
 from waggle.taskfile.import_keys import read_import_keys
 from waggle.utils.grouping import group_by
@@ -33,7 +33,7 @@ def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
     if len({*map(get_writer_replica, tasks.list_task_authors(db))} & trusted) < 2:
         return {}  # as in a fleet of invited workers, which add no tasks
     trusted_tasks = [
-        item for item in tasks.list_visible_tasks(db) if _get_author_device(item) in trusted
+        item for item in list_tasks_with_open_title(db) if _get_author_device(item) in trusted
     ]
     similar = _filter_shared_across_devices(trusted_tasks, lambda item: item.body.title)
     contents = {item.id: _serialize_task_content(db, item) for item in similar}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from functools import lru_cache
 
 from msgspec import Struct
 
@@ -47,8 +48,10 @@ def read_history(
     oldest_base = min(queue.candidates.values(), key=lambda candidate: candidate.at).base
     depth = DEEPEN_COMMITS_MIN
     while True:
-        history = _parse_history(repository, target.commit, oldest_base)
-        cut_off = list_shallow_commits(repository) & history.positions.keys()
+        shallow = list_shallow_commits(repository)
+        parse = _parse_history if shallow else _parse_complete_history
+        history = parse(repository, target.commit, oldest_base)
+        cut_off = shallow & history.positions.keys()
         if not cut_off:
             history.positions.setdefault(target.commit, 0)
             return history
@@ -65,12 +68,28 @@ def read_history(
         depth *= 2
 
 
+def list_candidates_named_since(repository: Repository, base: str, tip: str) -> set[str] | None:
+    """Return the candidates in the trailers from `base` to `tip`; None if `tip` lacks `base`."""
+    if base == tip:
+        return set()
+    if not open_common_git(repository).is_ancestor(base, tip):
+        return None
+    history = _parse_history(repository, tip, base)
+    return {*history.landed_at, *history.reverted_at}
+
+
 def list_shallow_commits(repository: Repository) -> set[str]:
     """Return the commits whose parents a shallow clone hides."""
     try:
         return set(read_file(os.path.join(repository.common_dir, "shallow")).decode().split())
     except FileNotFoundError:
         return set()
+
+
+@lru_cache(maxsize=1)
+def _parse_complete_history(repository: Repository, tip: str, excluded: str) -> History:
+    """Read the history once for each `tip`. Only that of a shallow clone can grow."""
+    return _parse_history(repository, tip, excluded)
 
 
 def _parse_history(repository: Repository, tip: str, excluded: str) -> History:

@@ -1,8 +1,4 @@
-"""Load the queue's state from the view, ignoring the entries of untrusted devices.
-
-A worker holds several snapshots at a time, each with every finished task. Their ids are interned,
-so that they share them.
-"""
+"""Load the queue's state from the view, ignoring the entries of untrusted devices."""
 
 from __future__ import annotations
 
@@ -26,7 +22,7 @@ from waggle.state.effect_tasks import is_effect_writer
 from waggle.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.state.runs import PlannedRun
 from waggle.state.tasks import Task, read_latest_edits
-from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count
 from waggle.view.pools import filter_enrolled, is_enrolled
@@ -59,6 +55,8 @@ FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
 """How long a test is listed as flaky after it was last reported."""
 DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
+RECENT_RESULTS = 64
+"""This many of the latest test results are loaded whichever trees are asked for."""
 _VERSION_MARKERS = (NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, NEWER_EXCUSES)
 _NO_CANDIDATES = frozenset[str]()
 
@@ -70,11 +68,12 @@ def compute_tests_digest(commands: Sequence[str]) -> str:
 
 
 def read_tree_test_results(
-    space: LocalSpace, digest: str, failures_since_ms: int
+    space: LocalSpace, digest: str, failures_since_ms: int, trees: Iterable[str] | None = None
 ) -> list[TreeTestResult]:
     """Return the trusted results that count, without failures before `failures_since_ms`."""
     db = space.refresh_view()
-    checks = branch.list_tree_test_results(db, digest, get_trusted_replicas(db, space.replica))
+    trusted = get_trusted_replicas(db, space.replica)
+    checks = branch.list_tree_test_results(db, digest, trusted, trees)
     current = [
         check
         for check in checks
@@ -100,33 +99,28 @@ def resolve_disagreements(
     return [check for check in checks if bool(check.exit) == (check.tree in failing)]
 
 
-def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
-    """Load the queue's tasks, candidates and attempts. `tests` are the branch's test commands."""
+def load_queue_state(
+    space: LocalSpace, tests: Sequence[str], only: Collection[str] | None = None
+) -> QueueState:
+    """Load the queue's tasks, candidates and attempts. `tests` are the branch's test commands.
+
+    With `only`, load those tasks, and leave the results of trees to `add_test_results`.
+    """
     db, now_ms = space.refresh_view(), space.runtime.now_ms()
     trusted = get_trusted_replicas(db, space.replica)
-    listed = task_lists.list_tasks(db, -1, removed=True)
+    listed = task_lists.list_tasks(db, -1, removed=True, ids=only)
     reader = AnswerReader(space)
     answers = {task.id: reader.read_decision(task) for task in listed if task.body.wants_answer}
-    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests), answers)
+    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests), answers, only)
     queued_candidates |= _mark_outdated_candidates(db, reader, listed, queued_candidates)
     records = _load_forge_records(db, trusted)
-    planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
+    planned = [run for run in runs.list_worker_runs(db, only) if run.replica in trusted]
     revised = _map_revisions_to_originals(planned, records, queued_candidates)
     queued_candidates = apply_pull_requests(queued_candidates, records.pulls, revised)
     overruled = (
         candidate for candidate in queued_candidates.values() if candidate.is_approved_after_blame
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
-    checks = read_tree_test_results(space, compute_tests_digest(tests), failures_since_ms)
-    passed_on: dict[str, tuple[str, ...]] = {}
-    test_counts: dict[str, dict[str, int]] = {}
-    for check in checks:
-        tree, replica = intern(check.tree), intern(check.replica)
-        if not check.exit:
-            passed_on[tree] = (*passed_on.get(tree, ()), replica)
-        if not check.exit and check.ran is not None:
-            test_counts.setdefault(tree, {})[replica] = check.ran
-    invited = filter_enrolled(db, {check.replica for check in checks} - {space.replica})
     attempts = _load_attempts(db, trusted, planned, queued_candidates, records, answers)
     tasks = _load_tasks(
         db,
@@ -137,25 +131,49 @@ def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
         find_duplicate_tasks(space),
     )
     tasks = apply_chosen_answers(tasks, answers)
-    return QueueState(
+    queue = QueueState(
         tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
         answers=answers,
         candidates=queued_candidates,
         attempts=attempts,
         holders=_load_holders(db, now_ms),
+        failures_since_ms=failures_since_ms,
+        revisions=compute_revisions(records, queued_candidates, attempts),
+        paused=_get_pause_reason(db),
+    )
+    return add_test_results(space, queue, tests) if only is None else queue
+
+
+def add_test_results(
+    space: LocalSpace, queue: QueueState, tests: Sequence[str], trees: Sequence[str] | None = None
+) -> QueueState:
+    """Return `queue` with the results of `tests` on `trees` and on recent trees, or on all."""
+    db, now_ms, digest = space.view.db, space.runtime.now_ms(), compute_tests_digest(tests)
+    if trees is not None:
+        flaky_since = make_timestamp(max(0, now_ms - FLAKY_REPORT_MS))
+        trees = [*trees, *branch.list_recent_trees(db, digest, RECENT_RESULTS, flaky_since)]
+    checks = read_tree_test_results(space, digest, queue.failures_since_ms, trees)
+    passed_on: dict[str, tuple[str, ...]] = {}
+    test_counts: dict[str, dict[str, int]] = {}
+    for check in checks:
+        tree, replica = intern(check.tree), intern(check.replica)
+        if not check.exit:
+            passed_on[tree] = (*passed_on.get(tree, ()), replica)
+        if not check.exit and check.ran is not None:
+            test_counts.setdefault(tree, {})[replica] = check.ran
+    invited = filter_enrolled(db, {check.replica for check in checks} - {space.replica})
+    return msgspec.structs.replace(
+        queue,
         passing=frozenset(passed_on),
         failing=frozenset(item.tree for item in checks if item.exit),
         passed_on=passed_on,
         unconfirmed=frozenset(tree for tree in passed_on if invited.issuperset(passed_on[tree])),
-        flaky_tests=_list_flaky_tests(checks, queued_candidates.values(), now_ms),
+        flaky_tests=list_flaky_tests(checks, queue.candidates.values(), now_ms),
         test_duration_ms=max((item.duration_ms for item in checks[-DURATION_SAMPLES:]), default=0),
-        failures_since_ms=failures_since_ms,
         test_counts=test_counts,
         excused={
             intern(check.tree): _list_failure_names(check) for check in checks if not check.exit
         },
-        revisions=compute_revisions(records, queued_candidates, attempts),
-        paused=_get_pause_reason(db),
     )
 
 
@@ -179,9 +197,10 @@ def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]
     }
 
 
-def _list_flaky_tests(
+def list_flaky_tests(
     checks: Iterable[TreeTestResult], queued: Iterable[QueuedCandidate], now_ms: int
 ) -> tuple[str, ...]:
+    """Return the tests that `checks` and `queued` recently reported as flaky, latest first."""
     reports = [(check.at, check.flaky) for check in checks]
     reports += [(item.at, item.verdict.flaky_tests) for item in queued if item.verdict]
     recent = (
@@ -206,12 +225,18 @@ def _get_pause_reason(db: sqlite3.Connection) -> str | None:
 
 
 def _load_candidates(
-    db: sqlite3.Connection, trusted: Collection[str], digest: str, questions: Collection[str]
+    db: sqlite3.Connection,
+    trusted: Collection[str],
+    digest: str,
+    questions: Collection[str],
+    only: Collection[str] | None,
 ) -> dict[str, QueuedCandidate]:
     """Load the landable candidates. An older worker's change for one of `questions` is none."""
-    landable = [row for row in candidates.list_landable(db, trusted) if row.task not in questions]
+    landable = [
+        row for row in candidates.list_landable(db, trusted, only) if row.task not in questions
+    ]
     chosen, blamed = (
-        branch.read_race_winners(db, trusted),
+        branch.read_race_winners(db, trusted, [row.id for row in landable]),
         branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
     )
     # A choice decides only the races before it, and not one that retries or rebases the task.
@@ -262,7 +287,10 @@ def _mark_outdated_candidates(
     queued_candidates: Mapping[str, QueuedCandidate],
 ) -> dict[str, QueuedCandidate]:
     """Return those of `queued_candidates` that are out of date, marked as such."""
-    edited = {task for task, _ in read_latest_edits(db, ("title", "prompt", "note", "depends"))}
+    ids = [task.id for task in listed]
+    edited = {
+        task for task, _ in read_latest_edits(db, ("title", "prompt", "note", "depends"), ids)
+    }
     questions = {task.id for task in listed if task.body.wants_answer}
     edited.update(task.id for task in listed if not questions.isdisjoint(task.body.depends))
     edited.update(steering.list_steered_tasks(db))
@@ -289,12 +317,12 @@ def _find_promised_test_count_change(
 class _OperatorDecisions:
     """Operators' decisions: approvals, rejections, and rejections of all of a task's candidates."""
 
-    def __init__(self, db: sqlite3.Connection, tasks: Iterable[str]) -> None:
+    def __init__(self, db: sqlite3.Connection, tasks: Collection[str]) -> None:
         self._rulings_by_task = {
             task: rulings.list_for_task(db, task)
             for task in rulings.filter_tasks_with_rulings(db, tasks)
         }
-        self._rejected = rulings.get_rejection_times(db)
+        self._rejected = rulings.get_rejection_times(db, tasks)
         self._db = db
 
     def find_rejection_reason(self, candidate: LandableCandidate) -> str:
@@ -368,7 +396,8 @@ def _load_tasks(
     attempted: Collection[str],
     duplicates: Collection[str],
 ) -> dict[str, QueuedTask]:
-    loaded, edits = {}, read_latest_edits(db, ("title", "prompt", "note", "state"))
+    ids = [task.id for task in listed]
+    loaded, edits = {}, read_latest_edits(db, ("title", "prompt", "note", "state"), ids)
     for task in listed:
         title, prompt, note, state = (
             edits.get((task.id, name)) for name in ("title", "prompt", "note", "state")
@@ -446,7 +475,7 @@ def _load_attempts(
 ) -> tuple[Attempt, ...]:
     checkpoints = {
         (task, get_writer_replica(checkpoint.writer), checkpoint.run): checkpoint
-        for task, checkpoint in runs.iter_all_latest_checkpoints(db)
+        for task, checkpoint in runs.iter_all_latest_checkpoints(db, {run.task for run in planned})
     }
     vendors = {command: get_vendor(command) for command in {run.command for run in planned}}
     questions = {(item.task, item.replica, item.slot): item for item in list_questions(db, trusted)}

@@ -185,6 +185,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
         return self.rejected_at > 0 and self.rejected_at >= self.approved_at
 
     @property
+    def must_be_reverted(self) -> bool:
+        """Whether it may not stay on a target on which it has landed."""
+        return self.rejected and not self.is_declined
+
+    @property
     def is_eligible_for_branch(self) -> bool:
         """Whether it may be on the integration branch, ignoring conflicts and dependencies."""
         if self.rejected or self.is_superseded or self.is_outdated:

@@ -56,6 +56,8 @@ def take_snapshot_with_required_tests(
     settings: WorkSettings,
     environ: Mapping[str, str],
     make_portable: Callable[[str], str],
+    *,
+    is_complete: bool = True,
 ) -> Snapshot:
     """Take a snapshot, first adding to the saved `settings` any tests that the target requires.
 
@@ -63,14 +65,18 @@ def take_snapshot_with_required_tests(
     rewrites a test command so that any device can run it.
     """
     merge_cache, onto = MergeCache(repository), settings.onto
-    snapshot = take_snapshot(space, merge_cache, onto, settings.branch_tests, environ)
+    snapshot = take_snapshot(
+        space, merge_cache, onto, settings.branch_tests, environ, is_complete=is_complete
+    )
     work_policy = policy.read_policy(repository, snapshot.target.commit).policy
     current = add_requirements(settings, work_policy, make_portable)
     if current == settings:
         return snapshot
     current = replace(current, onto=onto and snapshot.target.name)  # it may have been renamed
     save_settings(repository.store_dir, current)
-    return take_snapshot(space, merge_cache, onto, current.branch_tests, environ)
+    return take_snapshot(
+        space, merge_cache, onto, current.branch_tests, environ, is_complete=is_complete
+    )
 
 
 def claim_primary_target(

@@ -3,6 +3,7 @@
 scheduler          a worker's decisions, as pure functions
 snapshot           that state together with the branches built from it
 target_queue       narrows the queue to one target
+working_set        leaves settled tasks out of a refresh
 landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
 rounds             counts the independent attempts at a task

@@ -34,6 +34,7 @@ from waggle.workqueue.scheduling.checkpoint_refs import (
     save_record,
 )
 from waggle.workqueue.scheduling.landings import load_landing_records
+from waggle.workqueue.scheduling.working_set import WorkingSet
 from waggle.worktree import commits
 
 PUSH_INTERVAL_MS = 5 * 60 * 1000
@@ -78,7 +79,7 @@ def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, st
 
 def _load_unlanded_queue(space: LocalSpace) -> QueueState:
     """Return the queue of all targets, without the attempts at tasks that have landed."""
-    queue = load_queue_state(space, ())
+    queue = load_queue_state(space, (), WorkingSet(space).tasks)
     records = load_landing_records(space, queue)
     landed = {
         item.task

@@ -52,7 +52,9 @@ def load_landing_records(space: LocalSpace, queue: QueueState) -> Records:
         for item in queue.candidates.values()
         if item.merged_as is not None
     ]
-    return read_landing_records(db, get_trusted_replicas(db, space.replica), merges)
+    return read_landing_records(
+        db, get_trusted_replicas(db, space.replica), merges, queue.candidates
+    )
 
 
 def record_earlier_landings(space: LocalSpace) -> None:

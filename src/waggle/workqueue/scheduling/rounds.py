@@ -38,6 +38,8 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
     """Whether enough attempts have ended, or one lease has passed since the last one did."""
     hold: str = ""
     """Why no worker can decide the complete round, or ""."""
+    deadline_ms: int = 0
+    """When it is complete even if no further attempt ends."""
 
     @property
     def missing(self) -> int:
@@ -97,8 +99,8 @@ def find_open_round(
             ended_ms_by_author[author] = attempt.ended_ms
         if author in ended_ms_by_author:
             agents.add((attempt.replica, attempt.command))
-    idle_ms = now_ms - max(ended_ms_by_author.values(), default=now_ms)
-    is_complete = len(ended_ms_by_author) >= task.attempts or idle_ms > LEASE_S * 1000
+    deadline_ms = max(ended_ms_by_author.values(), default=now_ms) + LEASE_S * 1000 + 1
+    is_complete = len(ended_ms_by_author) >= task.attempts or now_ms >= deadline_ms
     if not results and (is_complete or task.attempts < 2):
         return None
     holder = queue_state.holders.get(task.id)
@@ -110,6 +112,7 @@ def find_open_round(
         agents=frozenset(agents),
         results=tuple(result.id for result in results),
         is_complete=is_complete,
+        deadline_ms=deadline_ms,
         hold=decision.hold if decision and is_complete else "",
     )
 

@@ -50,6 +50,8 @@ ENTANGLED_SHARE = 1 / 3
 """Tasks are not independent if this share of them needed a rebase."""
 DURATION_SAMPLES_MIN = 3
 """The number of accepted attempts needed to estimate how long a client usually takes."""
+RECENT_ATTEMPTS = 20
+"""A client is judged by this many of its latest attempts with each outcome."""
 _STOPPED_REASON = "`waggle remark {} TEXT` continues it"
 
 TEXT_CHANGED_REASON = (
@@ -575,11 +577,11 @@ def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:
 
 def _get_median_duration_ms(queue_state: QueueState, vendor: str) -> int:
     """Return the median duration of a client's accepted attempts, or 0 if there are too few."""
-    durations = sorted(
-        attempt.ended_ms - timestamp_to_millis(attempt.at)
-        for attempt in queue_state.attempts
-        if attempt.vendor == vendor and attempt.outcome == "done"
+    done = (
+        item for item in queue_state.attempts if (item.vendor, item.outcome) == (vendor, "done")
     )
+    recent = sorted(done, key=lambda item: item.ended_ms)[-RECENT_ATTEMPTS:]
+    durations = sorted(item.ended_ms - timestamp_to_millis(item.at) for item in recent)
     return durations[len(durations) // 2] if len(durations) >= DURATION_SAMPLES_MIN else 0
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from sys import intern
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,6 +15,7 @@ from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.blame import judge_branch_trees, mark_blamed_candidates
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.landing_rules import build_checked_branches
+from waggle.workqueue.integration.loader import add_test_results
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import format_onto_option
@@ -20,6 +23,7 @@ from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.scheduling.target_queue import TargetQueueLoader
+from waggle.workqueue.scheduling.working_set import WorkingSet, find_settled_tasks
 from waggle.worktree import commits
 
 
@@ -45,6 +49,12 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """The branch without the tasks from a forge, if `waggle/next` contains any."""
     unattended: Snapshot | None = None
     """That branch without the candidates that may have landed before, if there are any."""
+    settled: Mapping[str, str] = {}
+    """The state of each finished task that was not loaded, and that all other fields lack."""
+
+    def list_states(self) -> dict[str, str]:
+        """Return the state of every task of this target, including the settled ones."""
+        return {**self.settled, **{task: item.state for task, item in self.tasks.items()}}
 
     def for_landing(self) -> Snapshot:
         """Return this snapshot with only what may land without a pull request."""
@@ -132,13 +142,22 @@ def take_snapshot(
     environ: Mapping[str, str],
     *,
     is_read_only: bool = False,
+    is_complete: bool = True,
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
-    With `is_read_only`, the log, the queue's refs and the status cache stay as they are.
+    With `is_read_only`, the log, the queue's refs and the status cache stay as they are. Unless
+    it `is_complete`, the snapshot has only the working set of tasks.
     """
     repository = space.repository
-    loaded = TargetQueueLoader(space, merge_cache, environ, is_read_only).load_queue(onto, tests)
+    loader = TargetQueueLoader(space, merge_cache, environ, is_read_only)
+    working_set = WorkingSet(space, onto, is_complete=is_complete)
+    loaded = loader.load_queue(onto, tests, working_set.tasks)
+    renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename
+    while working_set.widen(loaded):
+        loaded = loader.load_queue(onto, tests, working_set.tasks)
+        loaded = replace(loaded, target=replace(loaded.target, renamed_from=renamed_from))
+    unread_tests = None if working_set.tasks is None else tests
     queue_state, target_branch, on_target = loaded.queue, loaded.target, loaded.on_target
     # Neither an edit nor a push to a pull request has an effect on what has landed.
     landed = {
@@ -154,12 +173,14 @@ def take_snapshot(
             queue_state, refs.find_latest_non_queue_commit(repository, target_branch.commit)
         )
     queue_state = hold_disputed_candidates(space, queue_state, on_target)
-    snapshot = _build_snapshot(space, merge_cache, queue_state, target_branch, on_target)
+    snapshot = _build_snapshot(
+        space, merge_cache, queue_state, target_branch, on_target, unread_tests
+    )
 
     def build_without(left_out: Collection[str]) -> Snapshot:
         tasks = {task: replace(queue_state.tasks[task], dropped=True) for task in left_out}
         narrowed = replace(queue_state, tasks={**queue_state.tasks, **tasks})
-        return _build_snapshot(space, merge_cache, narrowed, target_branch, on_target)
+        return _build_snapshot(space, merge_cache, narrowed, target_branch, on_target, unread_tests)
 
     merged = [queue_state.candidates[item] for item in snapshot.branch.candidates]
     from_forge = {task.id for task in queue_state.tasks.values() if task.is_from_forge}
@@ -171,8 +192,10 @@ def take_snapshot(
     if not is_read_only:
         tips = snapshot.tip, snapshot.review_tips[-1]
         refs.update_queue_refs(repository, target_branch.selector, *tips)
-        _save_status_cache(space, snapshot, loaded.searched)
-    return snapshot
+        _save_status_cache(space, snapshot, loaded.searched, working_set)
+    # A worker holds several snapshots at a time, which share these strings.
+    settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
+    return replace(snapshot, settled=settled)
 
 
 def _build_snapshot(
@@ -181,8 +204,12 @@ def _build_snapshot(
     queue_state: QueueState,
     target_branch: Target,
     on_target: Sequence[str],
+    unread_tests: Sequence[str] | None,
 ) -> Snapshot:
-    """Build both branches on the target, which contains the candidates `on_target`."""
+    """Build both branches on the target, which contains the candidates `on_target`.
+
+    `unread_tests` are the test commands, if `queue_state` lacks their results.
+    """
     repository = space.repository
     queue_state, accepted, with_review = build_checked_branches(
         repository, merge_cache, queue_state, target_branch.commit, on_target
@@ -194,6 +221,8 @@ def _build_snapshot(
     tips = (target_branch.commit, *(item.commit for item in written))
     trees = (target_tree, *(item.tree for item in written))
     next_index = len(accepted.commits)
+    if unread_tests is not None:
+        queue_state = add_test_results(space, queue_state, unread_tests, trees)
     queue_state = judge_branch_trees(queue_state, with_review, trees)
     return Snapshot(
         queue=queue_state,
@@ -209,10 +238,14 @@ def _build_snapshot(
     )
 
 
-def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[str, ...]) -> None:
+def _save_status_cache(
+    space: LocalSpace, snapshot: Snapshot, searched: tuple[str, ...], working_set: WorkingSet
+) -> None:
     branch = snapshot.branch
     notices = snapshot.list_notices()
     decided = {task for task, item in snapshot.queue.answers.items() if item.chosen or item.hold}
+    settled = find_settled_tasks(space, snapshot.queue, branch, searched)
+    landed = Counter(snapshot.queue.candidates[item].task for item in branch.landed)
     status = status_cache.CachedStatus(
         at_ms=space.runtime.now_ms(),
         onto=snapshot.target.name,
@@ -220,7 +253,7 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
         tips=snapshot.tips[1:],
         tested=snapshot.has_passing_tip,
         results=branch.candidates,
-        landed=len(branch.landed),
+        landed=len(branch.landed) + sum(item.landed for item in working_set.settled.values()),
         unfit=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         already_failing=snapshot.already_failing,
@@ -230,7 +263,10 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
         searched=searched,
         ref=snapshot.target.ref,
         is_stale=snapshot.target.is_stale,
-        tasks={
+        cursor=working_set.cursor,
+        premises=working_set.premises,
+        tasks=working_set.settled
+        | {
             task: status_cache.CachedTask(
                 state=scheduled.state,
                 why=scheduled.reason,
@@ -239,6 +275,8 @@ def _save_status_cache(space: LocalSpace, snapshot: Snapshot, searched: tuple[st
                 notice=notices.get(task, ""),
                 progress=scheduled.progress,
                 is_from_decision=task in decided,
+                is_settled=task in settled,
+                landed=landed[task],
             )
             for task, scheduled in snapshot.tasks.items()
         },

@@ -17,7 +17,7 @@ from waggle.workqueue.integration.target_files import get_target_file, list_furt
 _CACHE_FILE = "branch.json"
 
 
-class CachedTask(Struct, frozen=True, kw_only=True, gc=False):
+class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
     """The state of a task in the last snapshot."""
 
     state: str
@@ -30,6 +30,10 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False):
     """How many of its independent attempts have ended, if it asks for several."""
     is_from_decision: bool = False
     """Whether a chosen or held answer determined its state, which a later entry can change."""
+    is_settled: bool = False
+    """Whether the next refresh may copy this instead of loading it; see working_set.py."""
+    landed: int = 0
+    """How many of its candidates the target contains."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):
@@ -61,6 +65,10 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """Whether fetching the target had failed."""
     ref: str = ""
     """The local ref that held `base`."""
+    cursor: tuple[int, int] = (0, 0)
+    """The last batch of entries that the snapshot is known to include."""
+    premises: str = ""
+    """A hash of what else the settled tasks depend on."""
 
 
 def select_races_outside_queue(
@@ -94,7 +102,9 @@ def list_statuses(store_dir: str) -> list[CachedStatus]:
 
 
 def find_status(store_dir: str, onto: str) -> CachedStatus | None:
-    """Return the latest cached status of the branch `onto`, or None if there is none."""
+    """Return the latest cached status of the branch `onto`, or of the primary one if ""."""
+    if not onto:
+        return load_status(store_dir)
     return next((status for status in list_statuses(store_dir) if status.onto == onto), None)
 
 
@@ -109,10 +119,10 @@ def find_task(store_dir: str, task: str) -> CachedTask | None:
     return load_tasks(store_dir).get(task)
 
 
-def read_change_token(store_dir: str) -> int:
+def read_change_token(store_dir: str, selector: str = "") -> int:
     """Return a number that changes whenever a snapshot is stored."""
     try:
-        return os.stat(os.path.join(store_dir, _CACHE_FILE)).st_mtime_ns
+        return os.stat(get_target_file(store_dir, selector, _CACHE_FILE)).st_mtime_ns
     except FileNotFoundError:
         return 0
 

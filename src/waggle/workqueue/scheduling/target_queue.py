@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
@@ -49,12 +49,17 @@ class TargetQueueLoader(Struct, frozen=True):
     environ: Mapping[str, str]
     is_read_only: bool
 
-    def load_queue(self, onto: str, tests: Sequence[str]) -> TargetQueue:
-        """Return the queue of the branch `onto`, whose test commands are `tests`."""
+    def load_queue(
+        self, onto: str, tests: Sequence[str], only: Collection[str] | None
+    ) -> TargetQueue:
+        """Return the queue of the branch `onto`, whose test commands are `tests`.
+
+        It has `only` those tasks, unless that is None.
+        """
         space = self.space
-        if not self.is_read_only:
+        if only is None and not self.is_read_only:
             landings.record_earlier_landings(space)
-        queue = load_queue_state(space, tests)
+        queue = load_queue_state(space, tests, only)
         target, history, observed = self._observe_branch(queue, onto)
         by_task = observed.targets | self._derive_missing_targets(queue, target, observed.targets)
         tasks = _place_tasks(space, queue, target, by_task)
@@ -96,11 +101,12 @@ class TargetQueueLoader(Struct, frozen=True):
         # been removed from it, and is not merely on its way.
         records = landings.load_landing_records(space, queue)
         target = fetch_target_branch(repository, onto, self.environ)
-        targets = load_targets(space)
+        tasks = {*queue.tasks, *(item.task for item in queue.candidates.values())}
+        targets = load_targets(space, tasks)
         if targets.by_task and self._record(
             target_discovery.observe_target(repository, target, targets, self.environ)
         ):
-            targets = load_targets(space)
+            targets = load_targets(space, tasks)
         history = read_history(repository, target, queue, self.environ)
         observed = landings.observe_landings(
             space, self.merge_cache, queue, records, targets, target, history
@@ -179,7 +185,7 @@ def _place_tasks(
     space: LocalSpace, queue: QueueState, target: Target, by_task: Mapping[str, str]
 ) -> dict[str, QueuedTask]:
     """Return the tasks of `queue` with their targets, and withheld if `target` cannot take them."""
-    cleared = load_targets(space).moved | {attempt.task for attempt in queue.attempts}
+    cleared = load_targets(space, queue.tasks).moved | {attempt.task for attempt in queue.attempts}
     cleared.update(item.task for item in queue.candidates.values() if item.approved)
     can_honor = cache(partial(_can_honor_base, space.repository, target))
     tasks = {}

@@ -19,7 +19,7 @@ def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snap
 
     Return whether anything was written.
     """
-    changed = record_answer_states(space)
+    changed = record_answer_states(space, snapshot.settled)
     db, local_prefix = space.refresh_view(), f"{space.replica}/"
     candidates = snapshot.queue.candidates
     own_tasks = {

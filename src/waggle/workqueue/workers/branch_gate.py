@@ -352,8 +352,10 @@ class BranchTester:
         queue = snapshot.queue
         if tree in queue.passing or tree in queue.failing:
             return False
-        checks = read_tree_test_results(self.space, self.tests.digest, queue.failures_since_ms)
-        return any(check.tree == tree for check in checks)
+        checks = read_tree_test_results(
+            self.space, self.tests.digest, queue.failures_since_ms, [tree]
+        )
+        return bool(checks)
 
     def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
         """Return whether a candidate in this prefix has been blamed since the snapshot."""

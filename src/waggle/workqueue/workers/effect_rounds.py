@@ -106,4 +106,4 @@ class EffectRounds:
 def _summarize_queue(snapshot: Snapshot) -> Hashable:
     """Return a value that changes whenever an effect may have become ready."""
     finished = frozenset(snapshot.branch.candidate_by_task.items())
-    return snapshot.target.commit, snapshot.queue.paused, len(snapshot.tasks), finished
+    return snapshot.target.commit, snapshot.queue.paused, frozenset(snapshot.tasks), finished

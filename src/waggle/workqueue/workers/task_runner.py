@@ -39,7 +39,7 @@ from waggle.state.forge import read_revision_runs
 from waggle.state.forge_entries import ForgeRevision
 from waggle.state.remarks import list_comments_for_run
 from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
-from waggle.state.task_lists import is_forge_task
+from waggle.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
@@ -338,7 +338,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
         The choice is written last, so that any worker can repeat this if it is interrupted.
         """
-        queue_state = load_queue_state(self.space, self.delivery.tests.branch_commands)
+        needed = add_dependencies_and_parents(self.space.refresh_view(), [task])
+        queue_state = load_queue_state(self.space, self.delivery.tests.branch_commands, needed)
         rivals = group_rivals_by_task(queue_state).get(task, [])
         passing = list_passing_ids(rivals)
         authors = [item.command for item in queue_state.attempts if item.candidate in passing]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from functools import partial
 
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
@@ -29,6 +30,7 @@ from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
+from waggle.workqueue.workers.idle_refresh import QueueRefresher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_dirs import remove_task_dirs
@@ -81,6 +83,8 @@ class Worker:
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._snapshot_space = context.open_space()
         self._snapshot_lock = threading.Lock()
+        self._refresher = QueueRefresher(self._snapshot_space, context.environ)
+        self._last_snapshot: tuple[WorkerOptions, Snapshot] | None = None
 
     async def run(self) -> WorkerSummary:
         """Process tasks until the end time, or until nothing is left to do."""
@@ -280,8 +284,15 @@ class Worker:
     def _take_snapshot(self) -> Snapshot:
         space, merges, options = self._snapshot_space, self.attempts.merge_cache, self.options
         environ = self.context.environ
+        take = partial(take_snapshot, space, merges, options.onto, options.tests, environ)
         with self._snapshot_lock:
-            return take_snapshot(space, merges, options.onto, options.tests, environ)
+            last = self._last_snapshot
+            if last and last[0] is options and self._refresher.is_current(options.onto):
+                self._refresher.update_status_time()
+                return last[1]
+            snapshot = self._refresher.refresh(partial(take, is_complete=False))
+            self._last_snapshot = options, snapshot
+            return snapshot
 
     def _close_snapshot_space(self) -> None:
         with self._snapshot_lock:  # the thread of a canceled refresh may still be using it
@@ -349,7 +360,8 @@ class Worker:
     def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:
         """Return whether each task should start from the last one's result, and not ahead of it."""
         must_fix_target = self.branch_tester.tests.has_blocking_failures()
-        return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, self._starter.taken)
+        recent = snapshot.tasks.keys() & self._starter.taken
+        return must_fix_target or are_tasks_entangled(snapshot.queue.attempts, recent)
 
     def has_free_slot(self, snapshot: Snapshot) -> bool:
         waits = self._waits_for_verdicts(snapshot)

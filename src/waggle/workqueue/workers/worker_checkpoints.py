@@ -17,8 +17,8 @@ class CheckpointPusher:
     def __init__(self, context: WorkerContext) -> None:
         self._context = context
         self._due_ms = 0
-        self._spent_count: int | None = None
-        """How many of this device's checkpoints nobody needed at the last update."""
+        self._spent: set[str] | None = None
+        """This device's attempts whose checkpoints nobody needed at the last update."""
         self._retry_ms: int | None = None
         """When to repeat an update that left a ref to delete."""
 
@@ -30,12 +30,13 @@ class CheckpointPusher:
         now_ms = self._context.now_ms()
         unfinished = checkpoint_sync.find_unfinished_checkpoints(snapshot.queue, replica)
         own_attempts = [item for item in snapshot.queue.attempts if item.replica == replica]
-        spent_count = sum(1 for attempt in own_attempts if attempt.checkpoint) - len(unfinished)
+        saved = {f"{item.task}/{item.slot}" for item in own_attempts if item.checkpoint}
+        spent = saved - unfinished.keys()
         is_push_due = bool(unfinished) and now_ms >= self._due_ms
         is_retry_due = self._retry_ms is not None and now_ms >= self._retry_ms
-        if not (is_push_due or is_retry_due or spent_count != self._spent_count):
+        if not (is_push_due or is_retry_due or spent != self._spent):
             return
-        self._spent_count = spent_count
+        self._spent = spent
         if unfinished:
             self._due_ms = now_ms + checkpoint_sync.PUSH_INTERVAL_MS
         self.warn(await asyncio.to_thread(self.push_latest))
