@@ -125,9 +125,9 @@ def list_tasks_with_open_title(db: sqlite3.Connection) -> list[Task]:
 def add_dependencies_and_parents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
     """Return `tasks` with their direct dependencies and the tasks whose agents added them."""
     rows = db.execute(
-        """WITH given(id) AS (SELECT value FROM json_each(?)) SELECT id FROM given
-        UNION SELECT needs FROM task_dep WHERE task IN given
-        UNION SELECT json_extract(body, '$.parent') FROM task WHERE id IN given""",
+        """WITH wanted(id) AS (SELECT value FROM json_each(?)) SELECT id FROM wanted
+        UNION SELECT needs FROM task_dep WHERE task IN wanted
+        UNION SELECT json_extract(body, '$.parent') FROM task WHERE id IN wanted""",
         (encode_json_array(tasks),),
     )
     return {task for (task,) in rows if task}

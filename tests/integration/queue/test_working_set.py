@@ -61,7 +61,7 @@ def blame(life: ProjectLife, candidate: str) -> None:
 
 def answer(life: ProjectLife, task: str, text: str) -> None:
     version = AnswerReader(life.space).read_text_version(find_task(life.space.view.db, task))
-    body = Candidate(task=task, content=text, result=text * 40, text_hash=version.hash_with_note())
+    body = Candidate(task=task, text=text, result=text * 40, text_hash=version.hash_with_note())
     life.decide(Ruling, task=task, candidate=life.append(body))
 
 

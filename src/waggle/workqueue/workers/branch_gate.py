@@ -307,7 +307,7 @@ class BranchTester:
 
     def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
         since_ms = snapshot.queue.failures_since_ms
-        checks = read_tree_test_results(self.space, self.tests.digest, since_ms)
+        checks = read_tree_test_results(self.space, self.tests.digest, since_ms, snapshot.trees)
         return [check for check in checks if check.replica == self.space.replica]
 
     async def _test_tree(self, snapshot: Snapshot, index: int) -> None:

@@ -435,8 +435,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     def _has_failed_tests(self, commit: str | None) -> bool:
         """Return whether `commit` has failed a test of the branch, so nothing is judged on it."""
         tree = commit and commits.get_tree_id(self.space.repository, commit)
-        checks = read_tree_test_results(self.space, self.delivery.tests.digest, 0)
-        return any(check.exit and check.tree == tree for check in checks)
+        checks = read_tree_test_results(self.space, self.delivery.tests.digest, 0, [tree or ""])
+        return any(check.exit for check in checks)
 
     def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:
         run_plan = build_next_run_plan(self.space, task.id, plan.agent)
