@@ -177,6 +177,20 @@ def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cac
     assert not (project.host.home / "go/pkg/mod/new").exists()
 
 
+@pytest.mark.parametrize(
+    ("command", "setups"), [("cd . && go mod download", 1), ("go mod download && npm ci", 2)]
+)
+def test_a_clean_setup_is_repeated_unless_it_only_downloads(
+    project: Project, command: str, setups: int
+) -> None:
+    base = project.host.commit({".gitignore": "generated.go\n"})
+    changed = commit_aside(project.host, {"main.go": "package main\n"})
+    (project.host.repo_root / "generated.go").write_text("package main\n")
+    cache = project.open_cache(command)
+    keys = set(map(cache.without_ignored_code().compute_key, (base, changed)))
+    assert len(keys - {cache.compute_key(base)}) == setups
+
+
 async def find_lower_layer(cache: EnvironmentCache, commit: str) -> Path | None:
     async with cache.prepare_layered(commit) as env:
         return Path(env.shared_checkout.tree) if env.shared_checkout else None

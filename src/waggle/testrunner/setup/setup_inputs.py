@@ -54,6 +54,8 @@ class SetupInputs(Struct, frozen=True, kw_only=True):
     """The tracked files that it is known to read."""
     whole_tree: bool
     """Whether it may read any other file too."""
+    only_downloads: bool
+    """Whether it is known to generate nothing."""
     created: frozenset[str]
     """The directories that it creates."""
     environment_names: frozenset[str]
@@ -74,6 +76,7 @@ def find_setup_inputs(
     return SetupInputs(
         paths=frozenset(tracer.inputs),
         whole_tree=tracer.whole_tree,
+        only_downloads=tracer.only_downloads,
         created=frozenset(tracer.created),
         environment_names=frozenset(tracer.environment_names),
         external_scripts=tuple(tracer.external_scripts),
@@ -92,6 +95,7 @@ class _SetupTracer:
         self._directories = {""}
         """Everywhere a relative path may start. Tracking `cd` exactly would need a shell."""
         self.whole_tree = False
+        self.only_downloads = True
         self.environment_names: set[str] = set()
         self.created: set[str] = set()
         self.inputs = {
@@ -137,6 +141,8 @@ class _SetupTracer:
         ):
             return
         program, arguments = posixpath.basename(argv[0]), argv[1:]
+        if program != "cd" and not installers.DOWNLOAD.match(" ".join(argv)):
+            self.only_downloads = False
         is_interpreter = installers.INTERPRETER.fullmatch(program) is not None
         if is_interpreter and arguments[:1] == ["-m"] and arguments[1:]:
             self._trace_command(arguments[1:])

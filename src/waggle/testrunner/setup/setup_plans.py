@@ -128,10 +128,11 @@ class SetupPlanner:
             inputs = self._find_inputs(command, files)
         if not (ignored.own or installed):
             return None
-        # The install script of a dependency can read a schema that no command names.
-        schemas = {path for path in files.entries if not path.endswith(_NO_SCHEMA_SUFFIXES)}
-        whole_tree = inputs.whole_tree or bool(ignored.own)
-        inputs = replace(inputs, paths=inputs.paths | schemas, whole_tree=whole_tree)
+        if not inputs.only_downloads:
+            # The install script of a dependency can read a schema that no command names.
+            schemas = {path for path in files.entries if not path.endswith(_NO_SCHEMA_SUFFIXES)}
+            whole_tree = inputs.whole_tree or bool(ignored.own)
+            inputs = replace(inputs, paths=inputs.paths | schemas, whole_tree=whole_tree)
         plan = _make_plan(command, files, inputs, {*ignored.own, *installed})
         usual = self.plan_setup(commit)
         return replace(usual, key=plan.key, command=command, withheld=plan.withheld)

@@ -122,6 +122,7 @@ class Worker:
             await self._cancel_running_jobs()
             await asyncio.to_thread(self._close_snapshot_space)
             await self._companion.wait_for_round()
+            await self.branch_tester.tests.runner.environments.shared_checkout.remove()
 
     async def _finish(self) -> WorkerSummary:
         for attempt in self.running:

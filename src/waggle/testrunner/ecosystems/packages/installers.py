@@ -56,6 +56,8 @@ _NODE_MANIFESTS = ("package.json", "package-lock.json", "pnpm-lock.yaml", "yarn.
 NODE_INSTALL = (
     r"(?:npx (?:-y )?|corepack )?(?:(?:npm|pnpm|yarn|bun) (?:ci|i|install)(?= |$)|yarn(?= -|$))"
 )
+DOWNLOAD = re.compile(r"(?:go mod (?:download|verify)|cargo fetch)(?= |$)")
+"""Matches an installer that runs no code of the project or of a dependency."""
 _INSTALLERS = (
     Installer(
         r"(?!.* --no-editable\b)(?:(?:uv )?pip[\d.]*|pip-sync|uv (?:sync|export|lock)"
@@ -63,13 +65,14 @@ _INSTALLERS = (
         _PYTHON_MANIFESTS,
         r"(?:^|/)(?:setup\.py|pyproject\.toml)\Z",
     ),
+    Installer(DOWNLOAD.pattern),
     Installer(NODE_INSTALL, _NODE_MANIFESTS, r"(?:^|/)binding\.gyp\Z"),
     Installer(
         r"(?:(?:uv )?venv|virtualenv|ensurepip|uv (?:python|tool) install|pipx install"
         r"|poetry (?:config|env)|(?:conda|mamba|micromamba) (?:env|install|create)"
         r"|corepack (?:enable|prepare|install)|npm config|(?:npx )?(?:playwright|cypress) install"
         r"|(?:npx )?(?:husky|is-ci|only-allow|patch-package|simple-git-hooks|lefthook)|pre-commit"
-        r"|deno install|go mod (?:download|verify)|go install \S+@\S+|cargo fetch|rustup"
+        r"|deno install|go install \S+@\S+|rustup"
         r"|bundle (?:install|config)|gem install|composer install|mix deps\.get|dotnet restore"
         r"|(?:dart|flutter) pub get|gradlew? dependencies|apt-get|mise install|asdf install"
         # Maven's test command compiles again whatever has changed.
