@@ -323,14 +323,7 @@ def _compute_unblocked_task_state(
     last = max(failed, key=lambda item: item.ended_ms, default=None)
     if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
         return replace(futile, failures=failures)
-    # All candidates of a large race may conflict, and its winner still gets a rebase.
-    was_rebased = any(item.rebases and not item.is_interrupted for item in attempts)
-    has_new_winner = not was_rebased and any(item.chosen for item in excluded)
-    to_rebase = (
-        _find_candidate_to_rebase(queue_state, branch, attempts, candidate_ids)
-        if has_new_winner or conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
-        else None
-    )
+    to_rebase = _find_candidate_to_rebase(attempts, excluded, conflicts)
     reason = (
         _strip_test_output_from_note(last.note)
         if last
@@ -464,17 +457,18 @@ def _ended_during_other_attempt(attempt: Attempt, others: Iterable[Attempt]) -> 
 
 
 def _find_candidate_to_rebase(
-    queue_state: QueueState,
-    branch: Branch,
-    attempts: Iterable[Attempt],
-    candidate_ids: Iterable[str],
+    attempts: Iterable[Attempt], excluded: Iterable[QueuedCandidate], conflicts: int
 ) -> str | None:
-    """Return the excluded candidate to rebase next: the winner, or else the latest one."""
+    """Return the `excluded` candidate to rebase next: the winner, or else the latest one."""
     tried = {item.rebases for item in attempts if item.outcome in {"done", "spent"}}
-    untried = (queue_state.candidates[item] for item in candidate_ids if item not in tried)
-    excluded = [item for item in untried if item.id in branch.excluded]
-    excluded.sort(key=lambda item: (item.approved, item.chosen, item.at, item.id))
-    return excluded[-1].id if excluded else None
+    untried = [item for item in excluded if item.id not in tried]
+    if not untried:
+        return None
+    best = max(untried, key=lambda item: (item.approved, item.chosen, item.at, item.id))
+    # All candidates of a large race may conflict, and its winner still gets a rebase.
+    if conflicts >= ATTEMPTS_MAX * CONFLICTS_PER_FAILURE and not best.chosen:
+        return None
+    return best.id
 
 
 # --- choosing tasks and agents -------------------------------------------------------------------
