@@ -682,7 +682,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Cleaned:
-        """Free the disk space used by finished races. Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere else is kept and listed: delete its directory yourself once you have what you need. Also stops services that earlier runs left running outside the sandbox."""
+        """Free the disk space used by finished tasks. Lists the worktrees, transcripts and test logs of finished races and landed tasks, and asks before deleting them. Workers can keep running. Work that exists nowhere else is kept and listed: delete its directory yourself once you have what you need. Also stops services that earlier runs left running outside the sandbox."""
     def ask(
         self,
         effect: str,

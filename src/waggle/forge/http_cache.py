@@ -5,11 +5,12 @@ from __future__ import annotations
 import hashlib
 import os
 from contextlib import suppress
+from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.files import prune_cache, read_cache_file, write_cache_file
 from waggle.utils.parsing import decode_json
 
 CACHE_FILES_MAX = 4000
@@ -50,14 +51,8 @@ class HttpCache:
 
     def prune(self) -> None:
         """Delete the oldest files beyond `CACHE_FILES_MAX`."""
-        if self._directory is None or not self._has_written:
-            return
-        with suppress(OSError):  # another process is pruning, or the next one will
-            entries = list(os.scandir(self._directory))
-            if len(entries) > CACHE_FILES_MAX:
-                entries.sort(key=lambda entry: entry.stat().st_mtime_ns)
-                for entry in entries[:-CACHE_FILES_MAX]:
-                    os.remove(entry.path)
+        if self._directory is not None and self._has_written:
+            prune_cache(Path(self._directory).glob("*"), CACHE_FILES_MAX)
 
     def _get_path(self, directory: str, key: str) -> str:
         name = hashlib.sha256(f"{self._scope}\0{key}".encode()).hexdigest()[:32]

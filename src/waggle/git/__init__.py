@@ -13,6 +13,7 @@ scratch         run git's merge in a temporary repository
 fsck            find files that git would reject
 remote          choose the remotes to sync with, and cache their refs
 small_packs     combine the small packs that fetches leave behind
+loose_objects   pack loose objects
 transport       fetch and push
 remote_errors   classify fetch and push failures and suggest a fix
 refusals        recognize the rule by which a host refused a push

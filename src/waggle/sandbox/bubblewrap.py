@@ -436,7 +436,7 @@ class BubblewrapSandbox(Sandbox):
         """Mount the user's git objects, without newer loose objects unless `include_new` is set.
 
         This hides other candidates from a process that has network access. Packs are safe to expose
-        because waggle packs nothing during a race.
+        because waggle packs only loose objects that are older than the snapshot.
         """
         for n, path in enumerate(run_dirs.list_object_dirs(self.repository)):
             mount_point = f"{SANDBOX_RUNTIME_DIR}/objects/{n}"

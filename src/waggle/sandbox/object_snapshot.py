@@ -11,6 +11,8 @@ from waggle.git.locate import Repository
 from waggle.worktree import agent_home, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
+SNAPSHOT_DIR = "objects"
+
 
 def share_objects(repository: Repository, tree: Worktree, *, include_new: bool) -> list[str]:
     """Point a run that has no mounts at the user's objects, and return the directories it reads.
@@ -35,7 +37,7 @@ def share_objects(repository: Repository, tree: Worktree, *, include_new: bool) 
 
 def snapshot_loose_objects(path: str, race_dir: str) -> str:
     """Return a directory of the loose objects that existed when the race's first agent started."""
-    snapshot_dir = os.path.join(race_dir, "objects")
+    snapshot_dir = os.path.join(race_dir, SNAPSHOT_DIR)
     if not os.path.exists(snapshot_dir):
         temp_dir = tempfile.mkdtemp(prefix="objects-", dir=race_dir)
         os.mkdir(os.path.join(temp_dir, "pack"))

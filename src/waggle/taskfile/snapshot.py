@@ -13,7 +13,7 @@ from waggle.taskfile.header import DIGEST_CHARS
 from waggle.taskfile.line import (
     QueueLine,
 )
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import prune_cache, read_cache_file, write_private_file
 from waggle.utils.ids import is_hex, validate_space_name
 
 SNAPSHOTS_DIR = "rendered"
@@ -79,9 +79,5 @@ def save_snapshot(store_dir: str, space: str, digest: str, snapshot: QueueSnapsh
     os.makedirs(directory, exist_ok=True)
     path = os.path.join(directory, f"{digest}.json")
     write_private_file(path, msgspec.json.encode(snapshot).decode())
-    snapshot_paths = [
-        dir_entry.path for dir_entry in os.scandir(directory) if dir_entry.name.endswith(".json")
-    ]
-    snapshot_paths.sort(key=os.path.getmtime)
-    for old_path in snapshot_paths[:-MAX_SNAPSHOTS]:
-        os.remove(old_path)
+    snapshots = (entry for entry in os.scandir(directory) if entry.name.endswith(".json"))
+    prune_cache(snapshots, MAX_SNAPSHOTS)

@@ -131,6 +131,25 @@ def read_cache_file(path: str, value_type: type[T]) -> T | None:
         return None  # truncated or from another version; the caller recreates it
 
 
+def prune_cache(
+    entries: Iterable[os.PathLike[str]], count_max: int, used_before_s: float = float("inf")
+) -> None:
+    """Delete the oldest of the files and directories in `entries` beyond `count_max`.
+
+    Those that were modified since the Unix time `used_before_s` stay regardless.
+    """
+    import shutil  # imported lazily: most commands prune nothing
+
+    with suppress(OSError):  # another process is pruning, or the next one will
+        for entry in sorted(entries, key=os.path.getmtime)[:-count_max]:
+            if os.path.getmtime(entry) >= used_before_s:
+                continue
+            if os.path.isdir(entry):
+                shutil.rmtree(entry)
+            else:
+                os.remove(entry)
+
+
 def read_saved_file(path: str, value_type: type[T], remedy: str) -> T | None:
     """Decode a JSON file for which defaults are no substitute, or return None if it is missing.
 

@@ -13,7 +13,7 @@ from waggle import system
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.errors import EXIT_FAILED
 from waggle.state.branch import TreeCheck
-from waggle.testrunner.suites.suite_runner import TIMINGS
+from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.scheduling import scheduler

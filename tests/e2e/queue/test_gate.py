@@ -14,7 +14,7 @@ import pytest
 from tests.e2e.queue.test_work import AGENT, QueueProject
 
 from waggle.errors import EXIT_FAILED
-from waggle.testrunner.suites.suite_runner import TIMINGS
+from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration import loader
 from waggle.workqueue.integration.model import NEWER_GATE
 from waggle.workqueue.scheduling import scheduler

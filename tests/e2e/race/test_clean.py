@@ -84,3 +84,12 @@ def test_race_reported_as_resumable_can_be_resumed(workspace: Workspace) -> None
     resumed = workspace.waggle(*keep_reason.split("`")[1].split()[1:])
     assert resumed.status == 0, resumed
     assert workspace.json("clean", "--yes")["given"] > 0
+
+
+def test_show_says_that_the_output_of_a_failure_is_gone(workspace: Workspace) -> None:
+    agent = workspace.write_agent("breaker", "open('calc.py', 'w').write('broken')\n")
+    raced = workspace.race("--agent", agent, "--test", "! grep broken calc.py", status=10)
+    task = raced.result["task"]
+    assert "full output" in workspace.waggle("show", task).out
+    workspace.json("clean", "--yes")
+    assert "logs are gone" in workspace.waggle("show", task).out

@@ -26,7 +26,8 @@ from waggle.testrunner.runs.settings import TestSettings as Settings
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites import visibility
 from waggle.testrunner.suites.baseline_check import check_baseline
-from waggle.testrunner.suites.suite_runner import TIMINGS, SuiteRunner
+from waggle.testrunner.suites.note_cache import TIMINGS
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 UNITTEST = Settings(commands=("python3 -B -m unittest",))

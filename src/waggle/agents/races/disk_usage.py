@@ -1,14 +1,16 @@
-"""The disk space that races use: kept run directories and transcripts.
+"""The disk space that races and queued tasks use: kept run directories and transcripts.
 
-A race's results are in the log and in git. A run directory is kept only for a reason (its agent can
-be resumed, or some of its work could not be saved), so this module reports that reason and never
-removes such a race. A race's settings are never removed.
+A task's results are in the log and in git. Its files are kept only for a reason (its agent can be
+resumed, or some of its work could not be saved), so this module reports that reason and never
+removes them. A race's settings are never removed.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable
+from pathlib import Path
 
 from msgspec import Struct
 
@@ -16,24 +18,33 @@ from waggle.agents.races.race_status import lock_race
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.settings_files import SETTINGS_FILES
 from waggle.errors import BusyError, WaggleError
+from waggle.git.loose_objects import pack_loose_objects
+from waggle.sandbox.file_trees import list_tree
+from waggle.sandbox.object_snapshot import SNAPSHOT_DIR
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_latest_checkpoints, list_runs
+from waggle.state.claims import find_winning_claim
+from waggle.state.fields import WORKER_NAME_PREFIX
+from waggle.state.runs import Run, filter_worker_tasks, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task, find_task, is_removed
+from waggle.utils.files import list_dir_if_present
 from waggle.utils.text import shorten_id
 from waggle.worktree import run_dirs
 from waggle.worktree.capture import capture_tree, find_changed_submodules
-from waggle.worktree.commits import get_tree_id
+from waggle.worktree.commits import get_tree_id, open_common_git
 from waggle.worktree.run_dirs import Worktree
+
+SNAPSHOT_AGE_S_MAX = 7 * 24 * 60 * 60
+"""An open task's snapshot of the loose objects keeps newer ones from being packed for this long."""
 
 
 class RaceDiskUsage(Struct, frozen=True, kw_only=True):
-    """The files that one race has left on disk."""
+    """The files that one race or queued task has left on disk."""
 
     task: Task
     transcript_dir: str
     """The directory with its transcripts and test output."""
-    runs_dir: str
-    """The parent of its run directories."""
+    runs_dirs: list[str]
+    """The parents of its run directories: one for each worker that has one, and the race's."""
     size: int
     """The disk usage in bytes."""
     modified_ms: int
@@ -42,59 +53,99 @@ class RaceDiskUsage(Struct, frozen=True, kw_only=True):
     """The reason why the files must be kept, if there is one."""
 
 
-def list_race_disk_usage(space: LocalSpace, worktrees: str) -> list[RaceDiskUsage]:
-    """Return the disk usage of this space's races, largest first. `worktrees` holds their runs."""
-    logs, trees = os.path.join(space.store_dir, "runs"), os.path.join(worktrees, space.replica[:12])
-    names = {name for root in (logs, trees) if os.path.isdir(root) for name in os.listdir(root)}
+def find_task_of_dir(space: LocalSpace, name: str) -> Task | None:
+    """Return the task that the directory `name` is named after, if this space has one."""
+    try:
+        return find_task(space.refresh_view(), name)
+    except WaggleError:
+        return None
+
+
+def is_closed(space: LocalSpace, task: Task) -> bool:
+    """Return whether `task` is done, dropped, or was removed on this device."""
+    return task.state != "open" or is_removed(space.refresh_view(), task, [space.replica])
+
+
+def measure_paths(paths: Iterable[str]) -> tuple[int, int]:
+    """Return the bytes that `paths` take, and their last modification in Unix milliseconds."""
+    stats = [status for path in paths for status in list_tree(path).values()]
+    modified_ns = max((status.st_mtime_ns for status in stats), default=0)
+    return sum(status.st_blocks * 512 for status in stats), modified_ns // 1_000_000
+
+
+def list_race_disk_usage(
+    space: LocalSpace, trees: str, is_queued: Callable[[Task], bool]
+) -> list[RaceDiskUsage]:
+    """Return the disk usage of this space's tasks, largest first. `trees` holds their runs.
+
+    `is_queued` tells whether the queue may still run an agent on a task.
+    """
+    workers = sorted(map(str, Path(trees).glob(f"{WORKER_NAME_PREFIX}*")))
+    roots = (space.get_run_path(""), trees, *workers)
     usages = []
-    for name in names:
-        try:
-            task = find_task(space.refresh_view(), name)
-        except WaggleError:
-            continue  # belongs to another space
-        transcripts, directory = os.path.join(logs, name), os.path.join(trees, name)
-        outputs = _list_output_paths(transcripts)
-        if not outputs and not os.path.isdir(directory):
+    for name in {name for root in roots for name in list_dir_if_present(root)}:
+        task = find_task_of_dir(space, name)
+        if task is None:
+            continue
+        in_workers = (os.path.join(worker, name) for worker in workers)
+        directories = [*filter(os.path.isdir, in_workers), os.path.join(trees, name)]
+        outputs = _list_output_paths(space.get_run_path(name))
+        size, modified_ms = measure_paths([*outputs, *directories])
+        if not modified_ms:
             continue  # only its settings are left
-        paths = (*outputs, *(path for root in (*outputs, directory) for path in _walk_paths(root)))
-        stats = [os.lstat(path) for path in paths]
         usages.append(
             RaceDiskUsage(
                 task=task,
-                transcript_dir=transcripts,
-                runs_dir=directory,
-                size=sum(stat.st_blocks * 512 for stat in stats),
-                modified_ms=max((stat.st_mtime_ns for stat in stats), default=0) // 1_000_000,
+                transcript_dir=space.get_run_path(name),
+                runs_dirs=directories,
+                size=size,
+                modified_ms=modified_ms,
                 keep_reason="it is running"
                 if _is_race_locked(space, task)
-                else _find_keep_reason(space, task, directory),
+                else _find_keep_reason(space, task, directories, is_queued),
             )
         )
     return sorted(usages, key=lambda usage: (-usage.size, usage.task.id))
 
 
-def remove_race_files(space: LocalSpace, usage: RaceDiskUsage) -> bool:
-    """Remove a race's files and return True, or return False if they are needed after all."""
+def remove_race_files(
+    space: LocalSpace, usage: RaceDiskUsage, is_queued: Callable[[Task], bool]
+) -> bool:
+    """Remove a task's files and return True, or return False if they are needed after all."""
     try:
         with lock_race(space, usage.task.id):
-            if _find_keep_reason(space, usage.task, usage.runs_dir):
+            task = find_task(space.refresh_view(), usage.task.id)
+            if _find_keep_reason(space, task, usage.runs_dirs, is_queued):
                 return False
-            for path in (usage.runs_dir, *_list_output_paths(usage.transcript_dir)):
+            for path in (*usage.runs_dirs, *_list_output_paths(usage.transcript_dir)):
                 run_dirs.remove_run_dir(path)
+            if filter_worker_tasks(space.refresh_view(), [task.id]):
+                with contextlib.suppress(OSError):  # it holds a race's settings
+                    os.rmdir(usage.transcript_dir)
     except BusyError:  # the race is running
         return False
     return True
 
 
+def pack_visible_objects(space: LocalSpace, trees: str) -> None:
+    """Let git pack the loose objects that are hidden from no agent with a run below `trees`."""
+    now_s = space.runtime.now_ms() / 1000
+    times_s = [now_s]
+    for pattern in ("*", f"{WORKER_NAME_PREFIX}*/*"):
+        # This empty directory is the first thing that a snapshot gets.
+        for path in Path(trees).glob(f"{pattern}/{SNAPSHOT_DIR}/pack"):
+            name = path.parents[1].name
+            task = find_task_of_dir(space, name)
+            if not name.startswith(WORKER_NAME_PREFIX) and not (task and is_closed(space, task)):
+                times_s.append(path.stat().st_mtime)
+    oldest_s = min(time_s for time_s in times_s if time_s > now_s - SNAPSHOT_AGE_S_MAX)
+    pack_loose_objects(open_common_git(space.repository), oldest_s)
+
+
 def _list_output_paths(transcript_dir: str) -> list[str]:
     """Return what is directly in `transcript_dir`, except for the race's settings."""
-    names = os.listdir(transcript_dir) if os.path.isdir(transcript_dir) else []
+    names = list_dir_if_present(transcript_dir)
     return [os.path.join(transcript_dir, name) for name in names if name not in SETTINGS_FILES]
-
-
-def _walk_paths(directory: str) -> Iterator[str]:
-    for parent, subdirs, names in os.walk(directory):
-        yield from (os.path.join(parent, name) for name in (*subdirs, *names))
 
 
 def _is_race_locked(space: LocalSpace, task: Task) -> bool:
@@ -117,8 +168,24 @@ def _is_fully_checkpointed(space: LocalSpace, task: Task, run: Run, tree: Worktr
     return capture_tree(space.repository, tree) == get_tree_id(space.repository, saved)
 
 
-def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | None:
-    """Return the reason why a race's run directories must be kept, or None."""
+def _find_keep_reason(
+    space: LocalSpace, task: Task, directories: list[str], is_queued: Callable[[Task], bool]
+) -> str | None:
+    """Return the reason why a task's files must be kept, or None."""
+    db = space.refresh_view()
+    if not filter_worker_tasks(db, [task.id]):
+        if reason := _describe_resumable_run(space, task, directories[-1]):
+            return reason
+    elif find_winning_claim(db, task.id, space.runtime.now_ms()):
+        return "it is claimed"
+    elif is_queued(task):  # a rebase or a revision resumes its author's conversation
+        return "it has not landed"
+    reasons = (describe_unsaved_work(space, task, directory) for directory in directories)
+    return next(filter(None, reasons), None)
+
+
+def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> str | None:
+    """Return how to resume a run of the race in `directory`, or None if all have ended."""
     # The task of a race that started no agent is removed too.
     was_removed = is_removed(space.refresh_view(), task, [space.replica])
     for run in list_runs(space.refresh_view(), task.id, space.replica):
@@ -130,11 +197,28 @@ def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | No
             return f"{run.name} is not finished: `waggle race --resume{task_option}`"
         if run.status == "paused" and task.state == "open":
             return f"{run.name} can be resumed: `waggle race --resume`"
+    return None
+
+
+def describe_unsaved_work(space: LocalSpace, task: Task, directory: str) -> str | None:
+    """Return which work exists only in the runs of `task` below `directory`, or None."""
+    for run in list_runs(space.refresh_view(), task.id, space.replica):
+        base = run.base or task.body.base or ""
+        tree = Worktree(run_dir=os.path.join(directory, run.label), base=base)
         if uncaptured := uncaptured_files.read_uncaptured_work(tree.run_dir):
             return (
                 f"{run.name}'s directory has work that is not saved elsewhere "
                 f"({'; '.join(uncaptured)}): {tree.run_dir}"
             )
-        if os.path.isdir(tree.tree) and (paths := find_changed_submodules(space.repository, tree)):
+        if not (os.path.isdir(tree.tree) and os.path.exists(tree.initial_index_path)):
+            continue  # no agent has worked here
+        try:
+            paths = find_changed_submodules(space.repository, tree)
+            is_saved = run.status is not None or _is_fully_checkpointed(space, task, run, tree)
+        except WaggleError as error:
+            return f"{run.name}'s work could not be checked ({error.message}): {tree.tree}"
+        if paths:
             return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"
+        if not is_saved:
+            return f"{run.name}'s last changes are not saved elsewhere: {tree.tree}"
     return None

@@ -1,22 +1,32 @@
-"""The `clean` command, which shows and frees the disk space that races use."""
+"""The `clean` command, which shows and frees the disk space that races and the queue use."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import os
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Annotated
 
+from waggle.agents.races import disk_usage
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
+from waggle.commands.status.delegation import is_worker_running
 from waggle.sandbox.services.host import stop_abandoned_services
+from waggle.space import LocalSpace
+from waggle.state.fields import WORKER_NAME_PREFIX
+from waggle.state.tasks import Task
+from waggle.testrunner.suites import note_cache
 from waggle.utils.model import Model
 from waggle.utils.text import format_size, sanitize_line
+from waggle.workqueue.scheduling import status_cache
+from waggle.worktree.run_dirs import remove_run_dir
 
 DAY_MS = 24 * 60 * 60 * 1000
 
 
 class RaceLeftovers(Model, frozen=True, kw_only=True):
-    """The files left by one race."""
+    """The files left by one race or queued task."""
 
     task: str
     title: str
@@ -32,7 +42,7 @@ LeftShape = RaceLeftovers  # the released name
 
 
 class Cleaned(Model, frozen=True, kw_only=True):
-    """The disk space that races use."""
+    """The disk space that races and the queue use."""
 
     races: list[RaceLeftovers]
     free: int
@@ -41,17 +51,24 @@ class Cleaned(Model, frozen=True, kw_only=True):
     """The bytes that were freed."""
     warnings: tuple[str, ...] = ()
     """The services outside the sandbox that could not be stopped."""
+    cached: int = 0
+    """The bytes in the queue's test logs and caches that can be freed, or were."""
+    cached_in_use: int = 0
+    """The bytes in those that stay, because a running command may need them."""
 
 
 def _format_cleaned(result: Cleaned) -> Iterator[str]:
     yield from (f"warning: {warning}" for warning in result.warnings)
-    if not result.races:
-        yield "nothing to clean: races use no disk space"
-        return
     if result.given:
         yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
-        return
-    yield from _format_race_disk_usage(result.races)
+        yield from _format_race_disk_usage([race for race in result.races if race.stays], 0)
+    elif result.races or result.cached or result.cached_in_use:
+        yield from _format_race_disk_usage(result.races, result.cached)
+    else:
+        yield "nothing to clean"
+    if result.cached_in_use:
+        size = format_size(result.cached_in_use)
+        yield f"{size:>10}  recent test logs  kept: a running waggle command may need them"
     if result.free:
         yield (
             f"`waggle clean --yes` frees {format_size(result.free)} and keeps candidates and votes"
@@ -64,34 +81,99 @@ def clean(
     *,
     yes: Annotated[bool, opt("delete without asking")] = False,
     older: Annotated[
-        int, opt("only races that have been inactive for this many days", "DAYS", minimum=0)
+        int, opt("only what has been inactive for this many days", "DAYS", minimum=0)
     ] = 0,
 ) -> Cleaned:
-    """Free the disk space used by finished races.
+    """Free the disk space used by finished tasks.
 
-    Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere
-    else is kept and listed: delete its directory yourself once you have what you need. Also stops
-    services that earlier runs left running outside the sandbox.
+    Lists the worktrees, transcripts and test logs of finished races and landed tasks, and asks
+    before deleting them. Workers can keep running. Work that exists nowhere else is kept and
+    listed: delete its directory yourself once you have what you need. Also stops services that
+    earlier runs left running outside the sandbox.
     """
+    space = context.space
     warnings = stop_abandoned_services(context.worktrees_dir, context.environ)
-    leftovers = list_race_disk_usage(context.space, context.worktrees_dir)
-    if older:
-        cutoff_ms = context.runtime.now_ms() - older * DAY_MS
-        leftovers = [race for race in leftovers if race.modified_ms < cutoff_ms]
+    trees = os.path.join(context.worktrees_dir, space.replica[:12])
+    cutoff_ms = context.runtime.now_ms() - older * DAY_MS if older else float("inf")
+    usages = list_race_disk_usage(space, trees, _build_queue_check(space))
+    leftovers = [race for race in usages if race.modified_ms < cutoff_ms]
     deletable = [race for race in leftovers if race.keep_reason is None]
-    table = "\n".join(_format_race_disk_usage([_build_leftover_model(race) for race in leftovers]))
-    free = sum(race.size for race in deletable)
-    confirmed = bool(deletable) and (
+    races = [_build_leftover_model(race) for race in leftovers]
+    cached, in_use = _sweep_caches(space, trees, cutoff_ms, delete=False)
+    table = "\n".join(_format_race_disk_usage(races, cached))
+    free = cached + sum(race.size for race in deletable)
+    given = 0
+    if (deletable or cached) and (
         yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
-    )
-    deleted = [race for race in deletable if confirmed and remove_race_files(context.space, race)]
-    size = sum(race.size for race in deleted)
+    ):
+        is_queued = _build_queue_check(space)  # the answer may have taken long
+        given = sum(race.size for race in deletable if remove_race_files(space, race, is_queued))
+        cached, in_use = _sweep_caches(space, trees, cutoff_ms, delete=True)
+        given += cached
+        free = 0
     return Cleaned(
-        races=[_build_leftover_model(race) for race in leftovers],
-        free=free - size,
-        given=size,
+        races=races,
+        free=free,
+        given=given,
         warnings=tuple(warnings),
+        cached=cached,
+        cached_in_use=in_use,
     )
+
+
+def _build_queue_check(space: LocalSpace) -> Callable[[Task], bool]:
+    """Return a function that tells whether a task is unfinished or waits to land."""
+    statuses = status_cache.list_statuses(space.store_dir)
+    unlanded = {candidate for status in statuses for candidate in status.results}
+    cached_tasks = status_cache.load_tasks(space.store_dir)
+
+    def is_queued(task: Task) -> bool:
+        if not statuses or not disk_usage.is_closed(space, task):
+            return True
+        cached = cached_tasks.get(task.id)
+        if cached is None or task.state != "done":
+            return False
+        return cached.state not in {"done", "dropped"} or cached.result in unlanded
+
+    return is_queued
+
+
+def _sweep_caches(
+    space: LocalSpace, trees: str, cutoff_ms: float, *, delete: bool
+) -> tuple[int, int]:
+    """Return the unused and the used bytes from before `cutoff_ms` that belong to no task.
+
+    With `delete`, remove the unused ones.
+    """
+    unused = in_use = 0
+    with note_cache.try_excluding_runners(space) as has_lock:
+        is_alone = has_lock and not is_worker_running(space.store_dir)
+        paths = note_cache.list_notes(space)
+        if is_alone:
+            paths += _list_worker_files(space, trees)
+        for path in map(str, paths):
+            size, modified_ms = disk_usage.measure_paths([path])
+            if modified_ms >= cutoff_ms:
+                continue
+            if is_alone or modified_ms < space.runtime.now_ms() - note_cache.IN_USE_S * 1000:
+                unused += size
+                if delete:
+                    remove_run_dir(path)
+            else:
+                in_use += size
+    return unused, in_use
+
+
+def _list_worker_files(space: LocalSpace, trees: str) -> list[Path]:
+    """Return the timings, setup logs and environments that workers have left."""
+    logs = Path(space.get_run_path(""))
+    paths = [logs / note_cache.TIMINGS[0], *logs.glob(f"{WORKER_NAME_PREFIX}*")]
+    for worker in Path(trees).glob(f"{WORKER_NAME_PREFIX}*"):
+        # A kept run needs its environment, and the next worker stops a killed one's processes.
+        is_needed = any(worker.glob("*/run-*")) or any(worker.glob("*.process"))
+        if not is_needed:
+            paths.append(worker)
+    return paths
 
 
 def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:
@@ -99,12 +181,14 @@ def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:
         task=leftover.task.id,
         title=leftover.task.body.title,
         size=leftover.size,
-        folder=leftover.runs_dir,
+        folder=leftover.runs_dirs[0],
         stays=leftover.keep_reason,
     )
 
 
-def _format_race_disk_usage(races: list[RaceLeftovers]) -> Iterator[str]:
+def _format_race_disk_usage(races: list[RaceLeftovers], cached: int) -> Iterator[str]:
     for race in races:
         kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
         yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"
+    if cached:
+        yield f"{format_size(cached):>10}  the queue's test logs and caches"

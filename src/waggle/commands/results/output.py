@@ -37,6 +37,7 @@ from waggle.ranking.rules import (
 from waggle.ranking.track_records import UNTRUSTED_GROUP
 from waggle.ranking.verdicts import Verdict
 from waggle.sandbox.network.hosts import describe_denied_hosts, filter_valid_entries
+from waggle.state.runs import list_runs
 from waggle.utils.model import Model
 from waggle.utils.process import hash_file, read_last_lines
 from waggle.utils.text import (
@@ -320,11 +321,15 @@ class FailedCheck(Model, frozen=True, kw_only=True):
     """The end of the output, if the command ran on this device."""
     log: str | None
     """The path of the full output, if the command ran on this device."""
+    has_lost_logs: bool = False
+    """Whether the task ran on this device, and none of its logs is left."""
 
 
 def list_failed_checks(context: Context, task: str, candidates: Iterable[str]) -> list[FailedCheck]:
     """Return the test commands that failed in the most recent runs of `candidates`."""
     directory = context.space.get_run_path(task)
+    local_runs = list_runs(context.space.refresh_view(), task, context.space.replica)
+    has_lost_logs = bool(local_runs) and not glob.glob("*.log", root_dir=directory)
     failed_checks = []
     for candidate in candidates:
         failed_runs = list_failures(context.space.refresh_view(), candidate)
@@ -340,6 +345,7 @@ def list_failed_checks(context: Context, task: str, candidates: Iterable[str]) -
                     failing=msgspec.json.decode(names, type=list[str]),
                     tail=read_last_lines(log) if log else "",
                     log=log,
+                    has_lost_logs=has_lost_logs,
                 )
             )
     return failed_checks
@@ -359,3 +365,5 @@ def format_failed_checks(
         yield from (f"{indent}  | {sanitize_line(line)}" for line in lines)
         if check.log:
             yield f"{indent}  full output: {check.log}"
+        elif check.has_lost_logs:
+            yield f"{indent}  the task's logs are gone from this device: `waggle clean` frees them"

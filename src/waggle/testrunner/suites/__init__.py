@@ -3,6 +3,7 @@
 suite_run            the result of all test commands on one tree
 suite_runner         produces and caches that result
 baselines            runs the tests on the base, and compares later runs with that
+note_cache           how long the logs and results of a tree are kept
 baseline_check       decides whether the baseline can judge a change on this machine
 excuses              which failures of the target are excused on evidence
 pass_history         remembers on this device which tests have passed on the target

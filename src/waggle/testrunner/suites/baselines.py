@@ -32,7 +32,7 @@ from waggle.utils.files import read_cache_file, remove_if_present, write_private
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_count
 
-_BASELINE_FILE = "rehearsed"
+BASELINE_FILE = "rehearsed"
 _FORMAT = 2
 """Earlier formats name some tests differently, and do not rule out flaky failures."""
 
@@ -164,7 +164,7 @@ def save_baseline(
         for test_run in test_runs
     }
     write_private_file(
-        space.get_run_path(task, _BASELINE_FILE), msgspec.json.encode(baseline).decode()
+        space.get_run_path(task, BASELINE_FILE), msgspec.json.encode(baseline).decode()
     )
 
 
@@ -176,7 +176,7 @@ def is_baseline_empty(space: LocalSpace, task: str) -> bool:
 
 def has_baseline(space: LocalSpace, task: str) -> bool:
     """Return whether the tests have run on the base. No agent starts before that."""
-    return os.path.exists(space.get_run_path(task, _BASELINE_FILE))
+    return os.path.exists(space.get_run_path(task, BASELINE_FILE))
 
 
 def load_current_baseline(
@@ -193,9 +193,9 @@ def load_current_baseline(
 
 def discard_baseline(space: LocalSpace, task: str) -> None:
     """Delete the stored baseline, so that it is run again after the tests have changed."""
-    remove_if_present(space.get_run_path(task, _BASELINE_FILE))
+    remove_if_present(space.get_run_path(task, BASELINE_FILE))
 
 
 def load_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
     """Return the result of each test command on the base."""
-    return read_cache_file(space.get_run_path(task, _BASELINE_FILE), dict[str, BaselineRun]) or {}
+    return read_cache_file(space.get_run_path(task, BASELINE_FILE), dict[str, BaselineRun]) or {}

@@ -35,6 +35,7 @@ from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines, flaky, known_flaky
 from waggle.testrunner.suites.baselines import BaselineRun
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
+from waggle.testrunner.suites.note_cache import TIMINGS, NoteLease
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.utils.text import format_test_names
 from waggle.worktree import commits
@@ -42,8 +43,6 @@ from waggle.worktree.run_dirs import remove_run_dir
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
-TIMINGS = ("test-runs", "test-runs.jsonl")
-"""The note that lists every test run with its purpose and duration."""
 _RESULTS_FORMAT = "3"
 """Part of the name of a tree's notes, so that results without today's observations are not used."""
 
@@ -96,6 +95,7 @@ class SuiteRunner:
         self._baseline: Mapping[str, CommandResult] = {}
         """Shows how much reporting each command tolerates, and how many tests it has."""
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
+        self._lease = NoteLease(space)
         self._running: dict[str, asyncio.Lock] = {}
         self._clean_runner: SuiteRunner | None = None
         self._full_suite: SuiteRunner | None = None
@@ -163,7 +163,8 @@ class SuiteRunner:
 
     def _load_result(self, commit: str) -> TestedTree | None:
         notes = self.compute_notes_name(commit)
-        if notes in self._tested:
+        self._lease.renew(notes)
+        if notes in self._tested and not self._lease.has_lost_files(notes):
             self._tested.move_to_end(notes)
             return self._tested[notes]
         if self.runs_once:
@@ -474,7 +475,9 @@ class SuiteRunner:
         return self._cache_result(commit, tested)
 
     def _cache_result(self, commit: str, tested: TestedTree) -> TestedTree:
-        self._tested[self.compute_notes_name(commit)] = tested
+        notes = self.compute_notes_name(commit)
+        self._tested[notes] = tested
+        self._lease.track_files(notes, (test_run.log for test_run in tested.test_runs))
         if len(self._tested) > CACHED_TREES_MAX:
             self._tested.popitem(last=False)
         return tested
@@ -495,6 +498,8 @@ class SuiteRunner:
     def _reserve_checkout_and_log_paths(self, commit: str, purpose: str) -> tuple[str, str]:
         """Return an unused directory for the checkout and the prefix for its logs."""
         notes = self.space.get_run_path(self.race_task or self.compute_notes_name(commit))
+        if self.race_task is None:
+            self._lease.create(self.compute_notes_name(commit))
         os.makedirs(notes, exist_ok=True)
         logs = tempfile.mkdtemp(prefix=f"{purpose}-", dir=notes)
         return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(

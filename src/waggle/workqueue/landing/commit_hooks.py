@@ -7,7 +7,6 @@ gets: a throw-away checkout and no network. Only their decision and the message 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import hashlib
 import os
 import re
@@ -24,7 +23,7 @@ from waggle.sandbox.process import ProcessEnd
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.files import prune_cache, read_cache_file, write_private_file
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_duration, sanitize_line
 from waggle.workqueue.integration.commit_message import (
@@ -182,10 +181,7 @@ class _AcceptedChange:
         os.makedirs(self._directory, exist_ok=True)
         for accepted in {message, edited}:
             write_private_file(self._build_path(accepted), msgspec.json.encode(edited).decode())
-        with contextlib.suppress(FileNotFoundError):  # another process is pruning too
-            entries = sorted(os.scandir(self._directory), key=lambda entry: entry.stat().st_mtime)
-            for entry in entries[:-_REMEMBERED_MAX]:
-                os.remove(entry.path)
+        prune_cache(os.scandir(self._directory), _REMEMBERED_MAX)
 
 
 async def _run_hooks(

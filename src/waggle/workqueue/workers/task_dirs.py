@@ -1,24 +1,74 @@
-"""Remove the directories of tasks that have ended."""
+"""Remove the directories of tasks that have ended, and keep the caches within their limits.
+
+Transcripts and conversations are in the store, where they stay until `waggle clean`.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import os
 from collections.abc import Collection
 
-from waggle.agents.runs import uncaptured_files
+from waggle.agents.races import disk_usage
+from waggle.errors import WaggleError
+from waggle.space import LocalSpace
+from waggle.testrunner.suites.note_cache import prune_notes
 from waggle.utils.files import list_dir_if_present
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.worker_setup import WorkerContext
 from waggle.worktree import run_dirs
 
-TASK_DIR_CHARS = 16
-"""The length of the task id prefix that names the directory of its attempts."""
+MAINTENANCE_INTERVAL_MS = 10 * 60 * 1000
 
 
-def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:
-    """Remove the directories of finished tasks, unless they hold files that no candidate has."""
-    for task in finished_tasks:
-        path = os.path.join(directory, task[:TASK_DIR_CHARS])
-        if not any(
-            uncaptured_files.read_uncaptured_work(os.path.join(path, name))
-            for name in list_dir_if_present(path)
-        ):
-            run_dirs.remove_run_dir(path)
+class DiskCleaner:
+    """Frees the disk space that the worker with `directory` no longer needs."""
+
+    def __init__(self, context: WorkerContext, space: LocalSpace, directory: str) -> None:
+        self._context = context
+        self._space = space
+        self._directory = directory
+        self._handled: set[str] = set()
+        """The ended tasks whose directories were removed, or have to stay."""
+        self._maintenance: asyncio.Task[None] | None = None
+        self._maintenance_due_ms = 0
+
+    async def remove_task_dirs(self, snapshot: Snapshot, busy: Collection[str]) -> None:
+        """Remove the directories of ended tasks, unless they are `busy` or hold unsaved work."""
+        self._handled.difference_update(busy)
+        for name in list_dir_if_present(self._directory):
+            task = disk_usage.find_task_of_dir(self._space, name)
+            if task is None or task.id in busy or task.id in self._handled:
+                continue
+            if scheduled := snapshot.tasks.get(task.id):
+                has_ended = scheduled.state in {"done", "failed", "dropped"}
+            else:  # it has landed, or is meant for another target
+                has_ended = disk_usage.is_closed(self._space, task)
+            if has_ended:
+                self._handled.add(task.id)
+                path = os.path.join(self._directory, name)
+                try:
+                    if not disk_usage.describe_unsaved_work(self._space, task, path):
+                        await asyncio.to_thread(run_dirs.remove_run_dir, path)
+                except (OSError, WaggleError) as error:
+                    self._context.notify("warning", f"{path} was not removed: {error}", task.id)
+                self._start_maintenance_if_due()
+
+    def _start_maintenance_if_due(self) -> None:
+        """Prune the notes and pack git's objects in the background, so that no agent waits."""
+        now_ms = self._context.now_ms()
+        if now_ms >= self._maintenance_due_ms:
+            self._maintenance_due_ms = now_ms + MAINTENANCE_INTERVAL_MS
+            self._maintenance = asyncio.create_task(asyncio.to_thread(self._maintain))
+
+    async def wait_for_maintenance(self) -> None:
+        """Wait until the work in the background has ended."""
+        if self._maintenance:
+            await self._maintenance
+
+    def _maintain(self) -> None:
+        # Another process may be doing the same, and the next round tries again.
+        with contextlib.suppress(OSError, WaggleError), self._context.open_space() as space:
+            prune_notes(space)
+            disk_usage.pack_visible_objects(space, os.path.dirname(self._directory))

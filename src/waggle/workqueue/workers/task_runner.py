@@ -51,10 +51,11 @@ from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passin
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
-from waggle.workqueue.workers.task_dirs import TASK_DIR_CHARS
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 from waggle.worktree import commits
 
+TASK_DIR_CHARS = 16
+"""The length of the task id prefix that names the directory of its attempts."""
 REBASE_TIMEOUT_S = 600.0
 """The time limit for an agent to rebase a candidate onto the branch."""
 JUDGE_RETRY_DELAYS_S = (5.0, 60.0)

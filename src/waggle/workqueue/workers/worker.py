@@ -33,7 +33,7 @@ from waggle.workqueue.workers.effect_rounds import EffectRounds
 from waggle.workqueue.workers.idle_refresh import QueueRefresher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.start_conditions import StartConditions
-from waggle.workqueue.workers.task_dirs import remove_task_dirs
+from waggle.workqueue.workers.task_dirs import DiskCleaner
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import (
@@ -70,6 +70,7 @@ class Worker:
             prefers_cheapest=config.options.cheapest_first,
         )
         self._starter = TaskStarter(self, planner)
+        self._cleaner = DiskCleaner(context, attempts.space, attempts.options.directory)
         self._checkpoints = CheckpointPusher(context)
         self._policy_commit = onto
         """The target commit whose policy was last loaded."""
@@ -106,6 +107,7 @@ class Worker:
                 self._effects.follow_queue(snapshot)
                 await self._start_agents(snapshot)
                 self._report_delays(snapshot)
+                await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
                 pause_s = self._companion.clamp_to_next_round(pause_s)
                 # Others may have written by the end of the pause.
@@ -134,7 +136,8 @@ class Worker:
         if await self._companion.finish(snapshot, self.options):
             snapshot, _ = await self.sync_and_refresh()
         is_pushed = await asyncio.to_thread(self.context.sign_off) or not self._starter.started
-        await asyncio.to_thread(self._remove_finished_task_dirs, snapshot)
+        await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
+        await self._cleaner.wait_for_maintenance()
         await self._remove_old_environments(snapshot)
         self.running.raise_fatal_error(is_exiting=True)
         self._raise_if_forge_tasks_were_refused(snapshot)
@@ -196,15 +199,6 @@ class Worker:
         closing_ms = self._get_closing_time_ms(snapshot)
         is_closing = closing_ms is not None and self.context.now_ms() >= closing_ms
         return "the time until the end is reserved for testing the branch" if is_closing else ""
-
-    def _remove_finished_task_dirs(self, snapshot: Snapshot) -> None:
-        busy = self.running.list_tasks()
-        finished = [
-            task
-            for task, scheduled in snapshot.tasks.items()
-            if scheduled.state in {"done", "failed", "dropped"} and task not in busy
-        ]
-        remove_task_dirs(self.attempts.options.directory, finished)
 
     async def _remove_old_environments(self, snapshot: Snapshot) -> None:
         """Delete the environments of trees that nothing will use again, while no tests run."""
