@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -172,3 +173,44 @@ def test_cargo_reuses_downloaded_crates_but_never_the_projects_own(project: Proj
     output = run_test_command(project, cache, candidate, command)
     assert "Compiling dep" not in output
     assert "prints candidate" in output
+
+
+def test_cargo_compiles_vendored_and_path_crates_only_if_an_input_changed(project: Project) -> None:
+    require_program("cargo")
+    host, manifest = project.host, '[package]\nname = "{}"\nversion = "1.0.0"\nedition = "2021"\n'
+    host.env.setdefault("RUSTUP_HOME", f"{HOME}/.rustup")
+    one, two = "pub const N: u8 = 1;", "pub const N: u8 = 2;"
+    host.write({"Cargo.toml": manifest.format("far"), "src/lib.rs": one}, project.shared)
+    project.base = host.commit(
+        {
+            ".gitignore": "target\n",
+            ".cargo/config.toml": 'source.crates-io.replace-with="v"\nsource.v.directory="vendor"',
+            "Cargo.toml": manifest.format("app")
+            + f'[dependencies]\nouter = "1"\nnear.path = "my lib"\nfar.path = "{project.shared}"',
+            "src/main.rs": 'fn main() { println!("={}{}{}", outer::N, near::N, far::N); }',
+            "vendor/outer/Cargo.toml": manifest.format("outer") + '[dependencies]\ninner = "1"',
+            "vendor/outer/.cargo-checksum.json": '{"files": {}}',
+            "vendor/outer/build.rs": 'fn main() { println!("cargo:rerun-if-changed=build.rs"); }',
+            "vendor/outer/src/lib.rs": "pub const N: u8 = inner::N;",
+            "vendor/inner/Cargo.toml": manifest.format("inner"),
+            "vendor/inner/.cargo-checksum.json": '{"files": {}}',
+            "vendor/inner/src/lib.rs": one,
+            "my lib/Cargo.toml": manifest.format("near"),
+            "my lib/src/lib.rs": 'include!("../../shared.rs");\n#[test]\nfn gets_canaries() {}',
+            "shared.rs": one,
+        }
+    )
+    cache = project.open_cache(None)
+    paths = ("src/new.rs", "vendor/inner/src/lib.rs", "schema.sql", "shared.rs")
+    commits = {path: commit_aside(host, {path: two}) for path in paths}
+
+    def run(commit: str) -> str:
+        output = run_test_command(project, cache, commit, "cargo run --offline")
+        return " ".join([*sorted(re.findall(r"Compiling (\w+)", output)), output.split()[-1]])
+
+    assert run(project.base) == "app far inner near outer =111"
+    assert run(commits["src/new.rs"]) == "app =111"
+    assert run(commits["vendor/inner/src/lib.rs"]) == "app inner outer =211"
+    assert run(commits["schema.sql"]) == "app far near =111"
+    host.write({"src/lib.rs": two}, project.shared)
+    assert run(commits["shared.rs"]) == "app far near =122"

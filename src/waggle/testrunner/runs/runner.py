@@ -221,8 +221,6 @@ async def _run_tests_once(
     )
     tree = await check_out_commit(env, directory, test_commit.commit, env.shared_checkout)
     try:
-        if env.build_cache:
-            await asyncio.to_thread(env.build_cache.restore_into, tree)
         files = list(await asyncio.to_thread(checkout.read_tree_entries, repository, plan.base))
         tracked = await asyncio.to_thread(checkout.read_tree_entries, repository, tree.base)
         observer = await asyncio.to_thread(ReadObserver, tree, tracked, repository.work_tree)
@@ -277,6 +275,8 @@ async def _run_test_command(
     reporter_variables = await asyncio.to_thread(
         reporting.install_reporters, reporter_env, env.environ, mode
     )
+    if env.build_cache:  # after the canaries, which change only a crate's tests
+        await asyncio.to_thread(env.build_cache.restore_into, env.sandbox, tree, plan.files)
     command = await prepare_test_command(env, tree, reporting.preserve_reporters(test))
     counters = os.path.join(reporter_env.report_dir, "network-counters")
     is_private = env.sandbox.has_own_ports
