@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import pytest
 
 from waggle.testrunner.changes.checkout import TreeEntry
@@ -85,3 +87,17 @@ def test_selected_files_replace_their_outcomes_unless_the_full_run_is_in_doubt(
     result = derive_suite_run(base, make_suite(full), make_suite(selected), IS_IN_A, set())
     assert (result and result.outcomes) == (derived and make_suite(derived).outcomes)
     assert result is None or result.is_derived
+
+
+def test_test_files_are_searched_in_batches() -> None:
+    requests = []
+
+    def read_blobs(blobs: Sequence[str]) -> dict[str, bytes]:
+        requests.append(blobs)
+        return dict.fromkeys(blobs, b"") | {"7": b"import test_new"}
+
+    old = {f"tests/test_{number}.py": TreeEntry("100644", str(number)) for number in range(1200)}
+    new = old | {"tests/test_new.py": TreeEntry("100644", "new")}
+    affected = find_affected_test_files(FileTree(old, read_blobs), FileTree(new, read_blobs))
+    assert affected == {"tests/test_new.py", "tests/test_7.py"}
+    assert len(requests) <= 6

@@ -247,14 +247,14 @@ def read_candidate_work(
 def read_tree_entries(repository: Repository, commit: str) -> Files:
     """Return the files of `commit` by path."""
     if commits.is_object_id(commit):
-        return _read_tree_entries(repository, commit)
-    return _read_tree_entries.__wrapped__(repository, commit)
+        return _read_tree_entries(repository.common_dir, commit)
+    return _read_tree_entries.__wrapped__(repository.common_dir, commit)
 
 
 @functools.lru_cache(CACHED_LISTINGS_MAX)
-def _read_tree_entries(repository: Repository, commit: str) -> Files:
+def _read_tree_entries(common_dir: str, commit: str) -> Files:
     files = {}
-    for row in commits.run_ls_tree(repository, commit).split(b"\0")[:-1]:
+    for row in commits.run_ls_tree(Repository(common_dir, None), commit).split(b"\0")[:-1]:
         details, _, path = row.partition(b"\t")
         mode, _, blob = details.decode().split(" ")
         # Listings are mostly equal, so they share their strings.

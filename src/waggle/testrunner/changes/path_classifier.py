@@ -20,7 +20,7 @@ from waggle.state.tasks import WorkPaths
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import BaseTree
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
-from waggle.testrunner.ecosystems.project_files import list_parent_dirs
+from waggle.testrunner.ecosystems.project_files import CACHED_PATHS_MAX, list_parent_dirs
 from waggle.utils.globs import compile_globs, filter_matching_paths, filter_protected_paths
 
 PathKind = Literal["opened", "work", "merge", "test", "driver", "hidden"]
@@ -48,8 +48,6 @@ _TEST_DATA = re.compile(
     r"(?:^|/)(?:test[-_]?data|data|_*fixtures?_*|golden|expected|_*snapshots_*|cases|resources|ui)/"
 )
 _LOCK_FILES = frozenset(name for ecosystem in ECOSYSTEMS for name in ecosystem.lock_files)
-CACHED_PATHS_MAX = 200_000
-"""Every path of a tree is asked about several times for each candidate."""
 MANIFEST_BYTES_MAX = 256 * 1024
 """Larger manifests are not parsed."""
 _MANIFESTS = [

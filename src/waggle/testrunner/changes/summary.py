@@ -285,7 +285,9 @@ class TreeChange:
             for path in self._before.paths - self._paths.keys()
             if path_classifier.is_test_path(path)
         ]
-        lost = assertions.count_lost_assertions(before, after, unchanged, self._before.read_bytes)
+        lost = assertions.count_lost_assertions(
+            before, after, unchanged, self._before.read_bytes, self._before.prefetch
+        )
         for path in filter(inline_tests.can_hold_doctests, tests if self._runs_doctests else ()):
             old, new = (
                 inline_tests.count_doctests(path, text)

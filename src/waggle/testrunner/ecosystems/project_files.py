@@ -16,6 +16,8 @@ from waggle.utils.parsing import (
     parse_toml,
 )
 
+CACHED_PATHS_MAX = 200_000
+"""A question that is asked about every path of every tree keeps this many answers."""
 FILE_BYTES_MAX = 1_000_000
 """Maximum bytes read from one file. Lock files may be larger, but test settings are not."""
 FILES_MAX = 20_000

@@ -127,9 +127,13 @@ class ReadObserver:
             return
         root = self._tree.tree
         for path in (*self._iter_observed_paths(root, ""), *self._list_ref_files()):
-            if path not in omitted:
-                with contextlib.suppress(OSError):  # a test removed it, or its directory's rights
-                    yield path, os.lstat(f"{root}/{path}")
+            if path in omitted:
+                continue
+            try:
+                status = os.lstat(f"{root}/{path}")
+            except OSError:  # a test removed it, or its directory's rights
+                continue
+            yield path, status
 
     def _list_ref_files(self) -> list[str]:
         """Return the paths of the target's refs, except where a test has put a symlink."""

@@ -252,6 +252,7 @@ class Worker:
                 self._policy_error = f"{error.message}. {error.next_step}"
                 break
             if config is not None:
+                await self.branch_tester.tests.runner.environments.shared_checkout.remove()
                 self.options, self.attempts = config.options, config.attempts
                 self.branch_tester.tests = config.tests
                 snapshot, pause_s = await self.sync_and_refresh()  # with the new test commands

@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 import posixpath
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import islice
 
 from waggle.testrunner.ecosystems.inspection import python_assertions, token_assertions
@@ -37,11 +37,12 @@ def count_lost_assertions(
     after: Mapping[str, bytes],
     unchanged: Collection[str],
     read: Callable[[str], bytes],
+    prefetch: Callable[[Iterable[str]], Iterable[str]] = iter,
 ) -> int:
     """Return how many more assertions the test files `before` have than the test files `after`.
 
     The result is negative if they have fewer. Helpers are also looked up in the `unchanged` test
-    files, whose content `read` returns.
+    files, whose content `read` returns. `prefetch` yields the paths that are about to be read.
     """
     old, new = (_read_scopes_by_file(files) for files in (before, after))
     called = {
@@ -49,7 +50,7 @@ def count_lost_assertions(
     }
     called -= {scope.name for scope in _list_scopes(old)} & {s.name for s in _list_scopes(new)}
     candidates = _find_helper_files([*before.items(), *after.items()], unchanged)
-    contents = {path: read(path) for path in islice(candidates, HELPER_FILES_MAX)}
+    contents = {path: read(path) for path in prefetch(islice(candidates, HELPER_FILES_MAX))}
     helpers = _read_scopes_by_file(
         {path: content for path, content in contents.items() if _defines_any(path, content, called)}
     )

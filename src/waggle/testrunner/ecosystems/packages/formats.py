@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import configparser
+import functools
 import hashlib
 import json
 import posixpath
@@ -18,6 +19,7 @@ from xml.etree import ElementTree as ET
 from msgspec import Struct
 
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
+from waggle.testrunner.ecosystems.project_files import CACHED_PATHS_MAX
 from waggle.utils.parsing import (
     get_table,
     parse_json,
@@ -50,6 +52,7 @@ class FileFormat(Struct, frozen=True):
     is_lock: bool = False
 
 
+@functools.lru_cache(CACHED_PATHS_MAX)
 def find_format(path: str) -> FileFormat | None:
     """Return the format of a manifest or lock file, or None for any other path."""
     match = _ANY_FORMAT.search(path)
