@@ -171,7 +171,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             session=self.options.session,
         )
         start_commit, plan = await asyncio.to_thread(self._prepare_start, base, plan)
-        prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
+        prompt, earlier = self._build_prompt(task, run, plan)  # threads cannot share the view
         delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
 
