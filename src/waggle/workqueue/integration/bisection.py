@@ -23,14 +23,17 @@ class Culprit(Struct, frozen=True):
 
 
 def find_next_bisect_step(
-    trees: Sequence[str], queue_state: QueueState, busy: Collection[str] = ()
+    trees: Sequence[str],
+    queue_state: QueueState,
+    busy: Collection[str] = (),
+    suspects: Collection[int] = (),
 ) -> TreeToTest | Culprit | None:
     """Return the next tree to test or the culprit, or None if the tip passes.
 
     `trees` are the target's tree and the tree after each commit. `busy` are the trees that other
     devices are testing, so the most informative other tree is chosen. A failing prefix is bisected
     before the tip is tested, because candidates arrive faster than tests run and the tip would
-    always be new.
+    always be new. The commits at the indexes `suspects` are tried first.
     """
     last = len(trees) - 1
     low = max((n for n in range(last + 1) if trees[n] in queue_state.passing), default=-1)
@@ -39,6 +42,10 @@ def find_next_bisect_step(
     high = min(
         (n for n in range(low + 1, last + 1) if trees[n] in queue_state.failing), default=None
     )
+    for suspect in suspects:
+        index = suspect - 1 if suspect == high else suspect
+        if 0 <= low < index < (high or last) and trees[index] not in busy:
+            return TreeToTest(index)
     if high is None:
         return TreeToTest(last)
     if low < 0:
@@ -49,6 +56,13 @@ def find_next_bisect_step(
     return TreeToTest(
         max(range(low + 1, high), key=lambda n: min(abs(n - anchor) for anchor in anchors))
     )
+
+
+def list_suspects(branch: Branch, queue_state: QueueState) -> list[int]:
+    """Return the indexes of the candidates that stand in for a blamed rival with the same base."""
+    blamed = {(item.task, item.base) for item in queue_state.candidates.values() if item.breaks}
+    merged = (queue_state.candidates.get(commit.candidate or "") for commit in branch.commits)
+    return [n for n, item in enumerate(merged, 1) if item and (item.task, item.base) in blamed]
 
 
 def find_base_index(

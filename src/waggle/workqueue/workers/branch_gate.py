@@ -27,7 +27,12 @@ from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration.bisection import Culprit, TreeToTest, find_next_bisect_step
+from waggle.workqueue.integration.bisection import (
+    Culprit,
+    TreeToTest,
+    find_next_bisect_step,
+    list_suspects,
+)
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION, QueueState
@@ -266,7 +271,9 @@ class BranchTester:
     def _advance_bisection(self, snapshot: Snapshot, *, may_wait: bool) -> None:
         """Take the next step towards a passing tip: test a tree, or blame a candidate."""
         trees, queue_state = snapshot.trees, snapshot.queue
-        step = find_next_bisect_step(trees, queue_state, self._claims.list_claimed_by_others())
+        busy = self._claims.list_claimed_by_others()
+        suspects = list_suspects(snapshot.branch, queue_state)
+        step = find_next_bisect_step(trees, queue_state, busy, suspects)
         if step is None:
             return
         recent = trees[-BATCH_MAX:]

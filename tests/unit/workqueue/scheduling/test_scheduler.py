@@ -76,6 +76,14 @@ def test_two_devices_bisect_at_different_points() -> None:
     assert find_next_bisect_step("abcdefghi", make_queue_state("a", "i"), "ec") == TreeToTest(6)
 
 
+def test_bisection_tries_a_suspect_first() -> None:
+    states = [("a", ""), ("a", "f"), ("ae", "f"), ("af", "")]
+    steps = [
+        find_next_bisect_step("abcdefghi", make_queue_state(*item), (), [5]) for item in states
+    ]
+    assert steps == [TreeToTest(5), TreeToTest(4), Culprit(5), TreeToTest(8)]
+
+
 def test_rebase_starts_from_the_commit_it_conflicted_with() -> None:
     """On an older prefix it would make the same change and conflict again."""
     placed = tuple(BranchCommit(new_commit=STEP, candidate=str(n)) for n in range(4))
