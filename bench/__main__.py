@@ -8,6 +8,7 @@ import sys
 
 BENCHMARKS = {
     "speed": ("speed", "the cost of commands, appends and a large log"),
+    "pace": ("pace", "what waggle adds to a task, beside a plain script"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),
