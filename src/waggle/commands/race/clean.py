@@ -16,6 +16,7 @@ from waggle.sandbox.services.host import stop_abandoned_services
 from waggle.space import LocalSpace
 from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.tasks import Task
+from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES
 from waggle.testrunner.suites import note_cache
 from waggle.utils.model import Model
 from waggle.utils.text import format_size, sanitize_line
@@ -165,9 +166,10 @@ def _sweep_caches(
 
 
 def _list_worker_files(space: LocalSpace, trees: str) -> list[Path]:
-    """Return the timings, setup logs and environments that workers have left."""
+    """Return the timings, stored runs, setup logs and environments that workers have left."""
     logs = Path(space.get_run_path(""))
-    paths = [logs / note_cache.TIMINGS[0], *logs.glob(f"{WORKER_NAME_PREFIX}*")]
+    paths = [logs / note_cache.TIMINGS[0], logs / RUN_CACHE_NOTES]
+    paths += logs.glob(f"{WORKER_NAME_PREFIX}*")
     for worker in Path(trees).glob(f"{WORKER_NAME_PREFIX}*"):
         # A kept run needs its environment, and the next worker stops a killed one's processes.
         is_needed = any(worker.glob("*/run-*")) or any(worker.glob("*.process"))

@@ -10,6 +10,7 @@ import os
 import weakref
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from hashlib import blake2b
+from pathlib import Path
 
 import msgspec
 from msgspec import Struct
@@ -21,6 +22,7 @@ from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
 from waggle.utils.files import (
     list_dir_if_present,
+    prune_cache,
     read_cache_file,
     remove_if_present,
     write_cache_file,
@@ -99,9 +101,7 @@ class RunCache:
     def _save(self, key: str, value: _CachedRun | bytes) -> None:
         with contextlib.suppress(UnicodeEncodeError):  # JSON cannot hold every file name
             write_cache_file(os.path.join(self._directory, key), msgspec.json.encode(value))
-        paths = glob.glob(os.path.join(glob.escape(self._directory), "*"))
-        for path in sorted(paths, key=_read_change_time_ms)[:-ENTRIES_MAX]:
-            remove_if_present(path)
+        prune_cache(Path(self._directory).glob("*"), ENTRIES_MAX)
 
     def _load(self, key: str) -> list[TestRun]:
         stored = read_cache_file(os.path.join(self._directory, key), _CachedRun)

@@ -414,6 +414,7 @@ class SuiteRunner:
 
         test_env = await self.environments.prepare(plan.commit)
         notes = self.compute_notes_name(plan.commit)
+        self._lease.renew(notes)
         key = await asyncio.to_thread(cache.compute_key, notes, test_env, plan, reuse.repeats)
         # The purpose decides what is observed. A rival's run needs less than a verdict's.
         keys = [f"{key}-{purpose}"]
