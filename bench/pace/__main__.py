@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -168,7 +168,7 @@ def _measure_disk(args: Namespace, root: Path) -> Iterator[PaceFigure]:
     yield PaceFigure("KiB kept for a landed task after `clean`", measured, kept, 15)
 
 
-MODES = {
+MODES: dict[str, Callable[[Namespace, Path], Iterator[PaceFigure]]] = {
     "starts": _measure_starts,
     "django": _measure_django,
     "slots": partial(_measure_elapsed, is_chain=False),

@@ -9,9 +9,9 @@ from typing import Annotated
 
 from waggle.agents.races import disk_usage
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
+from waggle.agents.races.running import is_worker_running
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
-from waggle.commands.status.delegation import is_worker_running
 from waggle.sandbox.services.host import stop_abandoned_services
 from waggle.space import LocalSpace
 from waggle.state.fields import WORKER_NAME_PREFIX

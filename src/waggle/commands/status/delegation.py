@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from waggle.commands.context import Context
 from waggle.commands.status.token_budget import Section
 from waggle.errors import NotFoundError
 from waggle.log.entry import format_writer
 from waggle.state import claims, task_lists
-from waggle.state.fields import WORKER_NAME_PREFIX, get_task_state_candidate
+from waggle.state.fields import get_task_state_candidate
 from waggle.state.tasks import Task, read_task_fields
-from waggle.store.wakeup import is_lock_held
 from waggle.utils.text import format_count, quote_untrusted, shorten_id
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.status_cache import CachedTask
@@ -26,12 +23,6 @@ _STATE_LABELS = {
     "failed": "failed",
     "stopped": "stopped",
 }
-
-
-def is_worker_running(store_dir: str) -> bool:
-    """Return whether `waggle work` is running in this clone, which holds its name's lock."""
-    locks = Path(store_dir).glob(f"{WORKER_NAME_PREFIX}*.lock")
-    return any(is_lock_held(store_dir, lock.stem) for lock in locks)
 
 
 def build_delegated_section(context: Context, lines_max: int) -> Section:

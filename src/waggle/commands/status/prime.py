@@ -12,12 +12,13 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from waggle.agents.races.running import is_worker_running
 from waggle.commands.context import Context
 from waggle.commands.members.output import AgentShape, list_agents
 from waggle.commands.operation import Tool, encode_result, operation
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status import summary
-from waggle.commands.status.delegation import build_delegated_section, is_worker_running
+from waggle.commands.status.delegation import build_delegated_section
 from waggle.commands.status.summary import OpenCandidate
 from waggle.commands.status.token_budget import (
     Section,
