@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, Any, ClassVar
 
 import msgspec
@@ -494,9 +494,9 @@ def list_landable(
     return [LandableCandidate(*row[:-1], decode_json_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
 
 
-def list_task_ids(db: sqlite3.Connection) -> list[str]:
-    """Return the task of every candidate, even if that task has not arrived."""
-    return (db.execute("SELECT group_concat(task, ' ') FROM candidate").fetchone()[0] or "").split()
+def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
+    """Yield each task that has a candidate, even if that task has not arrived."""
+    return (task for (task,) in db.execute("SELECT DISTINCT task FROM candidate"))
 
 
 def list_tasks_of(db: sqlite3.Connection, ids: Iterable[str]) -> set[str]:

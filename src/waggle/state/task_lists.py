@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import Literal
 
@@ -110,9 +110,9 @@ def list_tasks(
     return [row_to_task(db, row) for row in db.execute(query, (*values, id_list, limit))]
 
 
-def list_task_ids(db: sqlite3.Connection) -> list[str]:
-    """Return the id of every task. One row is several times faster than one for each."""
-    return (db.execute("SELECT group_concat(id, ' ') FROM task").fetchone()[0] or "").split()
+def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
+    """Yield the id of every task, even if it was removed."""
+    return (task for (task,) in db.execute("SELECT id FROM task"))
 
 
 def list_tasks_with_open_title(db: sqlite3.Connection) -> list[Task]:

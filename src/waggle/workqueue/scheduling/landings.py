@@ -80,10 +80,11 @@ def observe_landings(
     targets: Targets,
     target: Target,
     history: History,
+    previous: status_cache.CachedStatus | None,
 ) -> TargetLandings:
     """Compare the `records` with the `history` of `target`, by commit, trailer and patch."""
     landings, landed_on = _assess_records(queue, records, targets, target, history)
-    since = _list_wanted_patches(space, queue, target, landings, targets.by_task)
+    since = _list_wanted_patches(previous, queue, target, landings, targets.by_task)
     finder = SquashFinder(space.repository, merge_cache, queue, history)
     squashes = finder.find_squashes(target.commit, since)
     for item, commit in squashes.items():
@@ -145,14 +146,13 @@ def _is_recorded(record: LandingRecord | None, target: Target) -> bool:
 
 
 def _list_wanted_patches(
-    space: LocalSpace,
+    previous: status_cache.CachedStatus | None,
     queue: QueueState,
     target: Target,
     landings: Mapping[str, Landing],
     assigned: Mapping[str, str],
 ) -> dict[str, str]:
     """Return the candidates to look for by their patch, each with the commit to start after."""
-    previous = status_cache.find_status(space.store_dir, target.name)
     searched = dict.fromkeys(previous.searched or (), previous.base) if previous else {}
     offered = frozenset(previous.results if previous else ())
     present = {item for item, landing in landings.items() if landing.state == "present"}

@@ -150,8 +150,8 @@ def take_snapshot(
     it `is_complete`, the snapshot has only the working set of tasks.
     """
     repository = space.repository
-    loader = TargetQueueLoader(space, merge_cache, environ, is_read_only)
     working_set = WorkingSet(space, onto, is_complete=is_complete)
+    loader = TargetQueueLoader(space, merge_cache, environ, is_read_only, working_set.previous)
     loaded = loader.load_queue(onto, tests, working_set.tasks)
     renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename
     while working_set.widen(loaded):

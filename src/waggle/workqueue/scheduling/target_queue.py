@@ -22,7 +22,7 @@ from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import LandingDoubt, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.target import Target, fetch_target_branch, find_default_branch
 from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
-from waggle.workqueue.scheduling import landings
+from waggle.workqueue.scheduling import landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
 from waggle.worktree.commits import open_common_git
 
@@ -48,6 +48,8 @@ class TargetQueueLoader(Struct, frozen=True):
     merge_cache: MergeCache
     environ: Mapping[str, str]
     is_read_only: bool
+    previous: status_cache.CachedStatus | None
+    """A cached status that the caller has already read."""
 
     def load_queue(
         self, onto: str, tests: Sequence[str], only: Collection[str] | None
@@ -108,8 +110,11 @@ class TargetQueueLoader(Struct, frozen=True):
         ):
             targets = load_targets(space, tasks)
         history = read_history(repository, target, queue, self.environ)
+        previous = self.previous
+        if previous is None or previous.onto != target.name:
+            previous = status_cache.find_status(space.store_dir, target.name)
         observed = landings.observe_landings(
-            space, self.merge_cache, queue, records, targets, target, history
+            space, self.merge_cache, queue, records, targets, target, history, previous
         )
         self._record(observed.unrecorded)
         return target, history, observed

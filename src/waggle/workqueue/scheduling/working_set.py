@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from hashlib import blake2b
+from itertools import chain
 
 import msgspec
 
@@ -47,29 +48,30 @@ class WorkingSet:
         self.tasks: set[str] | None = None
         """The tasks to load, or None for all."""
         status = None if is_complete else status_cache.find_status(space.store_dir, onto)
+        self.previous = status
         if status is None or status.premises != self.premises:
             return
         mentioned = read_mentions_since(db, status.cursor)
         if mentioned is None:
             return
-        self._ref, self._base = status.ref, status.base
         self.settled = {task: item for task, item in status.tasks.items() if item.is_settled}
         if self.settled:
             self.tasks = set()
-            known = task_lists.list_task_ids(db) + candidates.list_task_ids(db)
+            known = chain(task_lists.iter_task_ids(db), candidates.iter_task_ids(db))
             self._include(task for task in known if task not in self.settled)
             mentioned |= candidates.list_tasks_of(db, mentioned)
             self._include(task_lists.add_dependent_answer_tasks(db, mentioned))
 
     def widen(self, loaded: TargetQueue) -> bool:
         """Add the tasks that `loaded` turns out to need, and return whether there were any."""
-        if not self.settled:
+        previous = self.previous
+        if previous is None or not self.settled:
             return False
         target, queued = loaded.target, loaded.queue.candidates
-        named = list_candidates_named_since(self._space.repository, self._base, target.commit)
+        named = list_candidates_named_since(self._space.repository, previous.base, target.commit)
         # A revert can take any later change with it.
         must_revert = any(queued[item].must_be_reverted for item in loaded.on_target)
-        if named is None or must_revert or target.ref != self._ref:
+        if named is None or must_revert or target.ref != previous.ref:
             self.settled, self.tasks = {}, None
             return True
         count = len(self.settled)

@@ -409,8 +409,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         revisions = read_revision_runs(db, [local_replica])
         rebased = {
             run.slot: run.refits
-            for run in list_worker_runs(db)
-            if (run.task, run.replica) == (task.id, local_replica)
+            for run in list_worker_runs(db, [task.id])
+            if run.replica == local_replica
         }
         for run in reversed(list_runs(db, task.id, local_replica)):
             is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
