@@ -23,12 +23,13 @@ def test_sync_rebuilds_the_queue_only_after_a_change(
     project.json("init")
     project.json("task", "add", "add a file")
     assert project.waggle("work", "--agent", "touch new.txt", "--test", "true").status == 0
+    project.json("next")  # replaces the status that the worker stored
     rebuilds, refresh = [], land.refresh_queue_snapshot
     fetch = Mock(wraps=remote_branches.fetch_branch)
 
-    def record_rebuild(context: Context) -> Snapshot:
+    def record_rebuild(context: Context, *, is_complete: bool) -> Snapshot:
         rebuilds.append(context)
-        return refresh(context)
+        return refresh(context, is_complete=is_complete)
 
     def sync_until_idle() -> list[str]:
         """Check that only the first of two syncs fetches and rebuilds; list the branch's files."""
