@@ -96,6 +96,7 @@ class Executable(Protocol):
 
     name: str
     writes: bool
+    is_repeatable: bool
     progress_style: ProgressStyle
     in_race: RaceAccess | None
     race_refusal: str
@@ -185,6 +186,7 @@ class Context:
             if (
                 last_write is None
                 or last_write is previous_write
+                or operation.is_repeatable
                 # These commands write as they go, and running them again resumes them.
                 or operation.progress_style in {"race", "events"}
             ):

@@ -160,6 +160,8 @@ class Declaration(Struct, Generic[R], eq=False):
     """Defaults to `eventual` for writes, `causal` for reads and `local` otherwise."""
     output_style: OutputStyle = "fitted"
     progress_style: ProgressStyle = "nothing"
+    is_repeatable: bool = False
+    """Whether it is safe to run again after an error, whatever it has recorded by then."""
     status: Callable[[R], int] = lambda _result: 0
     """Returns the exit status for a result that is not an error."""
     tool: Tool | None = None

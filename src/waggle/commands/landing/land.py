@@ -213,6 +213,7 @@ def _format_landed(result: Landed) -> Iterator[str]:
     example="waggle land",
     show=_format_landed,
     progress_style="progress",
+    is_repeatable=True,
     race_refusal="only a person can decide what lands",
 )
 def land(
