@@ -57,7 +57,7 @@ def find_task_of_dir(space: LocalSpace, name: str) -> Task | None:
     """Return the task that the directory `name` is named after, if this space has one."""
     try:
         return find_task(space.refresh_view(), name)
-    except WaggleError:
+    except WaggleError:  # it belongs to another space, or to no task
         return None
 
 
