@@ -33,7 +33,7 @@ def find_next_bisect_step(
     `trees` are the target's tree and the tree after each commit. `busy` are the trees that other
     devices are testing, so the most informative other tree is chosen. A failing prefix is bisected
     before the tip is tested, because candidates arrive faster than tests run and the tip would
-    always be new. The commits at the indexes `suspects` are tried first.
+    always be new. The trees at the indexes `suspects` are tried first.
     """
     last = len(trees) - 1
     low = max((n for n in range(last + 1) if trees[n] in queue_state.passing), default=-1)
@@ -59,10 +59,22 @@ def find_next_bisect_step(
 
 
 def list_suspects(branch: Branch, queue_state: QueueState) -> list[int]:
-    """Return the indexes of the candidates that stand in for a blamed rival with the same base."""
-    blamed = {(item.task, item.base) for item in queue_state.candidates.values() if item.breaks}
-    merged = (queue_state.candidates.get(commit.candidate or "") for commit in branch.commits)
-    return [n for n, item in enumerate(merged, 1) if item and (item.task, item.base) in blamed]
+    """Return the prefixes that repeat a failed one, with a rival in place of the blamed candidate.
+
+    A rival with the same base usually clashes in the same way.
+    """
+    merged = {
+        index: queue_state.candidates[commit.candidate]
+        for index, commit in enumerate(branch.commits, 1)
+        if commit.candidate
+    }
+    positions = {(item.task, item.base): index for index, item in merged.items()}
+    suspects = []
+    for blamed in queue_state.candidates.values():
+        if blamed.breaks and (stand_in := positions.get((blamed.task, blamed.base))):
+            older = [index for index, item in merged.items() if item.at < blamed.at]
+            suspects.append(max([stand_in, *older]))
+    return sorted(suspects, reverse=True)
 
 
 def find_base_index(
