@@ -142,5 +142,5 @@ def _is_conclusive(test_run: TestRun) -> bool:
 def _read_change_time_ms(path: str) -> float:
     try:
         return os.stat(path).st_ctime * 1000
-    except OSError:
+    except OSError:  # it is missing, or a dangling symlink
         return 0
