@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import os
 from functools import cache
-from pathlib import Path
 
 from waggle.agents.races.event_log import LoggedEvent, read_events
 from waggle.agents.races.race_status import is_race_running
 from waggle.log.entry import DEVICE_CHARS
 from waggle.space import LocalSpace
 from waggle.state import claims, runs
-from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.runs import OpenRun, WorkPhase
 from waggle.state.tasks import find_task
-from waggle.store.wakeup import is_lock_held
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.model import Model
 from waggle.utils.text import format_duration
@@ -92,12 +89,6 @@ def list_running_agents(space: LocalSpace, task: str | None = None) -> list[Runn
             )
         )
     return running
-
-
-def is_worker_running(store_dir: str) -> bool:
-    """Return whether `waggle work` is running in this clone, which holds its name's lock."""
-    locks = Path(store_dir).glob(f"{WORKER_NAME_PREFIX}*.lock")
-    return any(is_lock_held(store_dir, lock.stem) for lock in locks)
 
 
 def _is_alive(space: LocalSpace, run: OpenRun, events: list[LoggedEvent]) -> bool:

@@ -9,7 +9,6 @@ from typing import Annotated
 
 from waggle.agents.races import disk_usage
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
-from waggle.agents.races.running import is_worker_running
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.sandbox.services.host import stop_abandoned_services
@@ -21,6 +20,7 @@ from waggle.testrunner.suites import note_cache
 from waggle.utils.model import Model
 from waggle.utils.text import format_size, sanitize_line
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.status_cache import is_worker_running
 from waggle.worktree.run_dirs import remove_run_dir
 
 DAY_MS = 24 * 60 * 60 * 1000

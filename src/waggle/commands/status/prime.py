@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from waggle.agents.races.running import is_worker_running
 from waggle.commands.context import Context
 from waggle.commands.members.output import AgentShape, list_agents
 from waggle.commands.operation import Tool, encode_result, operation
@@ -41,6 +40,7 @@ from waggle.sync.replication_status import load_remote_statuses
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
 from waggle.view import trust
+from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 LINES_MAX = 8
 """The most lines shown per section, if they fit into the budget."""

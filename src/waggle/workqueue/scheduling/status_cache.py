@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Mapping
+from pathlib import Path
 
 import msgspec
 from msgspec import Struct
 
+from waggle.state.fields import WORKER_NAME_PREFIX
+from waggle.store.wakeup import is_lock_held
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
 
@@ -117,6 +120,12 @@ def load_tasks(store_dir: str) -> dict[str, CachedTask]:
 def find_task(store_dir: str, task: str) -> CachedTask | None:
     """Return the state of `task` in the last snapshot that it was part of, if there is one."""
     return load_tasks(store_dir).get(task)
+
+
+def is_worker_running(store_dir: str) -> bool:
+    """Return whether `waggle work` is running in this clone, which holds its name's lock."""
+    locks = Path(store_dir).glob(f"{WORKER_NAME_PREFIX}*.lock")
+    return any(is_lock_held(store_dir, lock.stem) for lock in locks)
 
 
 def read_change_token(store_dir: str, selector: str = "") -> int:
