@@ -143,4 +143,4 @@ def _read_change_time_ms(path: str) -> float:
     try:
         return os.stat(path).st_ctime * 1000
     except OSError:  # it is missing, or a dangling symlink
-        return 0
+        return 0  # a removal shows in the time of its directory
