@@ -10,7 +10,8 @@ from bench.applications.ci_steps import run_program
 from bench.replay.history import BenchmarkError
 
 TASKS = 6
-FULL_RUNS_MAX = 9
+FULL_RUNS_MAX = 2 * TASKS + 1
+"""One for each task's change, at most one for the commit that it starts from, and the branch."""
 CONFTEST = """\
 files = set()
 

@@ -23,7 +23,7 @@ HEADER = "| What | Measured | Result | Goal | |\n|---|---|---|---|---|"
 SIZES = {
     "agent": (20, "the seconds that an agent takes (slots, chain)"),
     "suite": (10, "the seconds that the whole suite takes (slots, chain, moved)"),
-    "review": (0, "the seconds that a review takes (slots, chain)"),
+    "review": (20, "the seconds that a review takes (slots, chain)"),
     "tasks": (12, "the number of independent tasks (slots, disk)"),
     "files": (30_000, "the number of source files (cpu)"),
     "history": (18_250, "the number of finished tasks (history)"),
