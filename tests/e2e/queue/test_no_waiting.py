@@ -91,6 +91,27 @@ def test_nothing_is_judged_on_accepted_changes_that_break_each_other(project):
     assert not any(verdict.get("already_failing") for verdict in project.list_verdicts())
 
 
+def test_the_agents_of_an_interrupted_race_continue_their_own_work(project):
+    script = "import os; name = os.path.basename(__file__); open(name + '.md', 'a').write('x')"
+    agents = [f"--agent={project.write_agent(name, script)}" for name in ("ann", "bob")]
+    project.task("Write a note")
+    test = block_tests(project, "git ls-files | grep -qE '^(ann|bob)'")
+    command = ("work", *agents, "--race=2", "--test", test)
+    worker = project.start(*command)
+    wait_until(lambda: project.count_marks("blocked") == 2, "both changes are being tested")
+    worker.process.send_signal(signal.SIGTERM)
+    worker.finish()
+    for outcome in (project.repo_root / ".git").rglob("*.outcome.json"):
+        outcome.unlink()  # as on another device, only the checkpoints are left
+    project.unblock("go")
+    project.waggle(*command)
+    published = project.entries("candidate.publish")
+    assert len(published) == 2
+    for entry in published:
+        (note,) = project.files(entry["commit"]) - project.files("main")
+        assert project.content(entry["commit"], note) == "xx"
+
+
 def test_tasks_get_done_and_rebased_while_the_target_outpaces_its_tests(project, monkeypatch):
     add_clashing_tasks(project)
     push_during_every_run(project, monkeypatch)

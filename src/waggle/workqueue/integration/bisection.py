@@ -66,7 +66,7 @@ def list_suspects(branch: Branch, queue_state: QueueState) -> list[int]:
     merged = {
         index: queue_state.candidates[commit.candidate]
         for index, commit in enumerate(branch.commits, 1)
-        if commit.candidate
+        if commit.candidate and commit.candidate in queue_state.candidates
     }
     positions = {(item.task, item.base): index for index, item in merged.items()}
     suspects = []
@@ -101,12 +101,16 @@ def find_base_index(
 
 
 def _measure_usable_prefix(trees: Sequence[str], branch: Branch, queue_state: QueueState) -> int:
-    """Return the length of the longest prefix that has passed, or that nothing puts in doubt."""
+    """Return the length of the longest prefix that has passed, or that nothing puts in doubt.
+
+    In doubt are a revert, which has no verdict, a formerly blamed candidate, and a stand-in.
+    """
     passed = max((n for n, tree in enumerate(trees) if tree in queue_state.passing), default=0)
     if not queue_state.failing.isdisjoint(trees[passed + 1 :]):
         return passed  # any of the later commits may be the culprit
+    suspects = list_suspects(branch, queue_state)
     for index, commit in enumerate(branch.commits[passed:], passed):
         candidate = queue_state.candidates.get(commit.candidate or "")
-        if candidate is None or candidate.blame:  # a revert has no verdict
+        if candidate is None or candidate.blame or index + 1 in suspects:
             return index
     return len(branch.commits)

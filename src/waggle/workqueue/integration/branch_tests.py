@@ -211,7 +211,7 @@ class QueueTests:
         baseline = (await runner.test_commit(prefix.onto, "base")).suite
         tested = await _test_tip(runner, baseline, prefix)
         if _is_failed_or_invalid_run(baseline, tested.suite, runner.settings.excuses):
-            return await self.run_on_branch(prefix)
+            return await self._judge_branch(prefix, tested)
         return None
 
     async def run_on_branch(self, prefix: BranchPrefix) -> TreeCheck:
@@ -220,6 +220,12 @@ class QueueTests:
         It passes if it fails only what is excused on the target, and skips no test that passes
         there unless a review covers that. The slow tests run only if the others pass.
         """
+        return await self._judge_branch(prefix)
+
+    async def _judge_branch(
+        self, prefix: BranchPrefix, first: TestedTree | None = None
+    ) -> TreeCheck:
+        """Return the record of `prefix`, for which `self.runner` may just have produced `first`."""
         results: list[TestedTree] = []
         for runner in self.runners:
             baseline = (
@@ -229,7 +235,10 @@ class QueueTests:
             clean = await find_clean_runner(runner, prefix.onto, prefix.tip)
             if clean:  # what fails only with the user's outdated code is not excused
                 baseline = (await clean.test_commit(prefix.onto, "base")).suite
-            tested = await _test_tip(clean or runner, baseline, prefix)
+            if first and runner is self.runner and not clean:
+                tested = first
+            else:
+                tested = await _test_tip(clean or runner, baseline, prefix)
             results.append(tested)
             excuses = runner.settings.excuses
             skipped = await _find_unreviewed_skips(runner, baseline, tested.suite, prefix)

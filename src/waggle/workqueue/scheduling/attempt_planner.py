@@ -239,6 +239,33 @@ class AttemptPlanner:
             replace(plan, agent=order[index % len(order)], is_race=True) for index in range(count)
         ]
 
+    def divide_checkpoints(
+        self, snapshot: Snapshot, plans: Sequence[AttemptPlan]
+    ) -> list[AttemptPlan]:
+        """Let each of the `plans` of an interrupted race continue a different attempt.
+
+        Agents that continued the same work would only seem to agree.
+        """
+        earlier = (item for item in snapshot.queue.attempts if item.task == plans[0].task)
+        interrupted = list_interrupted_attempts(item for item in earlier if not item.revises)
+        saved = [item for item in interrupted if find_readable_checkpoint(self._space, item)]
+        if not saved:
+            return list(plans)
+        del saved[len(plans) :]
+        commands = [command_lines.abbreviate_home(plan.agent) for plan in plans]
+        divided = []
+        for plan, command in zip(plans, commands, strict=True):
+            usable = [item for item in saved if item.command == command]
+            usable += [item for item in saved if item.command not in commands]
+            prompt = plan.extra_prompt
+            if usable:
+                saved.remove(usable[0])
+            else:
+                prompt = prompt.replace(_INTERRUPTED_PROMPT, "")
+            change = self._find_change_to_continue(snapshot, usable[:1], failures=0)
+            divided.append(replace(plan, initial_change=change, extra_prompt=prompt))
+        return divided
+
     def _choose_agent(
         self,
         task: QueuedTask,

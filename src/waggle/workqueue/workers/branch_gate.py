@@ -279,6 +279,7 @@ class BranchTester:
         recent = trees[-BATCH_MAX:]
         if (
             may_wait
+            and all(not queue_state.passing.isdisjoint(trees[index:]) for index in suspects)
             and not queue_state.passing.isdisjoint(recent)
             and queue_state.failing.isdisjoint(recent)
         ):

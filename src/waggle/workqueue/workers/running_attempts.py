@@ -26,6 +26,8 @@ UNJUDGED_TASKS_MAX = 2
 """The worker stops when the finished work of this many tasks cannot be judged."""
 ATTEMPTS_PER_JOB_MAX = 3
 """No agent starts while this many attempts per job are running, being judged or waiting for it."""
+_BASE_RANK = -1
+"""A base is tested before any change, because agents keep starting on it until it has failed."""
 
 
 class RunningAttempt(Struct):
@@ -57,7 +59,7 @@ class _TestTurn(Struct):
         try:
             await tests.wait_for_baseline(self.base)
             if self.untested:
-                async with self.slots.hold(self.rank):
+                async with self.slots.hold(_BASE_RANK):
                     with contextlib.suppress(WaggleError):  # the verdict repeats and reports it
                         check = await tests.check_start_commit(self.untested)
             if check:

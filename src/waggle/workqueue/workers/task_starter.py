@@ -364,12 +364,11 @@ class TaskStarter:
         plan = self._planner.plan_attempt(
             snapshot, scheduled, start, available, busy, joined_attempt
         )
-        plans = (
-            self._planner.plan_race(task, plan, self._worker.options.race, available)
-            if self._worker.options.race > 1 and not (plan.revises or plan.rebases)
-            else []
-        )
-        self._start_plans(snapshot, plans or [plan], start, claim)
+        plans = [plan]
+        if self._worker.options.race > 1 and not (plan.revises or plan.rebases):
+            plans = self._planner.plan_race(task, plan, self._worker.options.race, available)
+            plans = self._planner.divide_checkpoints(snapshot, plans)
+        self._start_plans(snapshot, plans, start, claim)
         return snapshot
 
     async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:

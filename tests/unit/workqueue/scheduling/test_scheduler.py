@@ -99,6 +99,24 @@ def test_rebase_starts_from_the_commit_it_conflicted_with() -> None:
     )
 
 
+def test_tasks_start_from_accepted_work_unless_a_failure_puts_it_in_doubt() -> None:
+    candidates = {
+        name: QueuedCandidate(id=name, task=name, at=0, base="", commit="", author="")
+        for name in "xyz"
+    }
+    placed = tuple(BranchCommit(new_commit=STEP, candidate=name) for name in "xyz")
+
+    def find_base(passing, failing="", **others):
+        queue_state = replace(make_queue_state(passing, failing), candidates=candidates | others)
+        return find_base_index("abcd", Branch(onto="", commits=placed), queue_state, None)
+
+    blamed_rival = replace(candidates["y"], id="w", breaks=True)
+    assert find_base("a") == 3
+    assert find_base("ab", "d") == 1
+    assert find_base("a", w=blamed_rival) == 1
+    assert find_base("ac", w=blamed_rival) == 3
+
+
 def test_only_a_client_at_a_limit_backs_off() -> None:
     """A client that its worker stopped may start again immediately."""
     attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="paused")
