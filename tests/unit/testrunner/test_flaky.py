@@ -100,7 +100,9 @@ def test_an_intended_failure_in_a_summary_gets_one_full_rerun() -> None:
 def test_a_test_is_not_edited_by_a_change_beside_it() -> None:
     def make_tree(**bodies: str) -> FileTree:
         text = "\n\n".join(f"def test_{name}():\n    {body}\n" for name, body in bodies.items())
-        return FileTree({"test_cart.py": TreeEntry("100644", text)}, str.encode)
+        return FileTree(
+            {"test_cart.py": TreeEntry("100644", text)}, lambda _: {text: text.encode()}
+        )
 
     before, after = make_tree(a="f()", b="g()"), make_tree(a="f()\n    h()", b="g()", c="h()")
     assert list_edited_tests(before, after) == {"test_a"}

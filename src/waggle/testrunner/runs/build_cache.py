@@ -1,8 +1,8 @@
 """Pass the baseline's compiled dependencies on to later test runs.
 
 Each run gets a copy, and only the baseline's run is saved, so nothing that a candidate writes
-reaches another run. Cargo judges local crates by modification times and never looks at vendored
-ones again, so this module decides which crates are current.
+reaches another run. The build tool judges local crates by modification times and never looks at
+vendored ones again, so this module decides which crates are current.
 
 DIR/PATH/    the files for PATH, which is relative to a run's directory and percent-encoded
 DIR/index    what they were built from
@@ -142,7 +142,7 @@ class BuildCache(Struct, frozen=True):
                     continue
                 for in_run, in_cache in _pair_paths(output, tree.run_dir, self.directory):
                     copy_path(in_cache, in_run)
-                    if output.crate:  # or Cargo would take the new checkout for a change
+                    if output.crate:  # or the new checkout would look like a change
                         for entry in list_tree(in_run):
                             os.utime(in_run + entry, ns=times_ns, follow_symlinks=False)
 
@@ -151,7 +151,7 @@ class BuildCache(Struct, frozen=True):
     ) -> Iterator[_SavedOutput]:
         """Yield the outputs whose inputs are the same in `tree`.
 
-        Cargo itself rebuilds those that depend on a crate that is left out.
+        The build tool itself rebuilds those that depend on a crate that is left out.
         """
         changeable = []
         for output in index.outputs:
@@ -169,7 +169,7 @@ class BuildCache(Struct, frozen=True):
             return
         changed = {*os.fsdecode(names).split("\0")[:-1], *overwritten}
         affected = changed.union(*map(iter_parent_dirs, changed))
-        # A macro can read data without telling Cargo, and what a baseline reads is evidence.
+        # A macro can read data without declaring it, and what a baseline reads is evidence.
         has_other_data = not all(path.endswith(compiled.SOURCE_SUFFIX) for path in changed)
         sources = _Sources(sandbox, tree)
         for output, crate in changeable:
