@@ -162,6 +162,7 @@ from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding
 from waggle.onboarding.installer import Change
+from waggle.ranking.briefings import Briefing, ChangeReview
 from waggle.ranking.candidates import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
@@ -244,6 +245,7 @@ __all__ = [
     "BadLine",
     "Beaten",
     "BranchShape",
+    "Briefing",
     "Brought",
     "BroughtTest",
     "BugReport",
@@ -252,6 +254,7 @@ __all__ = [
     "CandidateShape",
     "Carried",
     "Change",
+    "ChangeReview",
     "Check",
     "CheckShape",
     "Checked",

@@ -16,6 +16,8 @@ rivals         what comparisons say about one candidate
 rules          pure ranking rules over a ballot
 findings       whether the candidates agree, one is better, or a person must decide
 finding_text   the parts of a finding's presentation that all interfaces share
+briefings      what a candidate's author and reviewer wrote for the person
+briefing_text  their order and wording in all interfaces
 outcome        composes the rules and explains the ranking
 answer_choice  which answer completes a task
 answer_ranking  orders the answers to a task, with the chosen one first

@@ -25,6 +25,10 @@ from waggle.view.view import (
 ATTACHED_COMMITS_MAX = 500
 HELD_FOR_MAX = 64
 MESSAGE_CHARS_MAX = 4096
+REPORT_CHARS_MAX = 4000
+FOLLOW_UPS_MAX = 5
+FOLLOW_UP_CHARS_MAX = 300
+FollowUps = Annotated[tuple[ShortText, ...], Meta(max_length=FOLLOW_UPS_MAX)]
 Text = Annotated[str, Meta(max_length=16 * 1024)]
 ContentDigest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
 
@@ -33,7 +37,7 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A commit, files or a text proposed for a task, with its author's description."""
 
     KIND: ClassVar[str] = "candidate.publish"
-    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message")
+    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message", "report", "follow_ups")
     REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on", "held_for", "repeats")
     task: Id
     commit: Oid | None = None
@@ -79,6 +83,12 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The hosts that the network allow-list kept its author from reaching."""
     text_hash: TextHash | None = None
     """The hash of the task's text as its author last saw it."""
+    report: Text = ""
+    """Its author's final message, without the marked parts."""
+    follow_ups: FollowUps = ()
+    """Further work that its author suggests."""
+    lines_added: Count | None = None
+    lines_removed: Count | None = None
 
 
 class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -12,7 +12,16 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from waggle.log.entry import Body, Entry
-from waggle.ranking import candidates, checks, comparisons, rulings, tiebreak, verdicts, votes
+from waggle.ranking import (
+    briefings,
+    candidates,
+    checks,
+    comparisons,
+    rulings,
+    tiebreak,
+    verdicts,
+    votes,
+)
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
@@ -22,14 +31,14 @@ from waggle.ranking.verdicts import VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.view.view import Tables
 
-_TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts, comparisons)
+_TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts, comparisons, briefings)
 
 
 class RankingFold:
     """The fold for ranking entries. See view/view.py for the contract of a fold."""
 
     name = "choice"
-    version = 20
+    version = 21
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,
@@ -69,6 +78,8 @@ class RankingFold:
         comparisons.fold_comparisons(tables, by_kind[Comparison])
         tiebreak.fold_values_and_answers(tables, by_kind[Value] + by_kind[Answer])
         votes.fold_votes(tables, by_kind[Vote])
+        briefings.fold_reports(tables, by_kind[Candidate])
+        briefings.fold_reviews(tables, by_kind[Vote])
 
 
 RANKING_FOLD = RankingFold()

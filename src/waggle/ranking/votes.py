@@ -14,9 +14,9 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from waggle.log.entry import Body, Entry, Id, Percent
+from waggle.log.entry import Body, Entry, Id, Percent, ShortText
 from waggle.ranking import candidates
-from waggle.ranking.candidates import Text, get_agent_family
+from waggle.ranking.candidates import FollowUps, Text, get_agent_family
 from waggle.utils.ids import get_writer_name
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
@@ -29,7 +29,7 @@ class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A vote: 100 approves, 0 rejects and 50 abstains. Each voter's latest vote applies."""
 
     KIND: ClassVar[str] = "vote.cast"
-    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason", "check", "follow_ups")
     REFS: ClassVar[tuple[str, ...]] = ("candidate",)
     candidate: Id
     score: Percent
@@ -38,6 +38,13 @@ class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether the author, the model and the other votes were hidden from the voter."""
     raced: bool = False
     """Whether a race vouches for the voter, as for a candidate's author."""
+    is_review: bool = False
+    """Whether waggle ran the voter as the reviewer. Only then do the fields below apply."""
+    risk: ShortText = ""
+    """`low`, `medium` or `high`. Anything else counts as no grade."""
+    check: ShortText = ""
+    """The one thing that a person should check."""
+    follow_ups: FollowUps = ()
 
 
 def _build_tally_sql(row: str, sign: str) -> str:

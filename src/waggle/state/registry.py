@@ -12,8 +12,8 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        20,
-        "a98c25d1",
+        21,
+        "1d221db8",
         "candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),

@@ -224,6 +224,7 @@ def _candidate(world: EntryGenerator) -> Candidate:
         on=world.random.choice((None, (), (world.candidate(),))),
         review=world.random.choice((None, None, "deploy/run.sh needs a person")),
         verdict=world.random.choice((None, None, *VERDICTS)),
+        report=world.random.choice(("", "Stored quotes keep the old fee.")),
     )
 
 
@@ -231,7 +232,12 @@ def _vote(world: EntryGenerator) -> Vote:
     score = world.random.choice((0, 0, 30, 50, 51, 100, 100))
     raced = world.random.random() < 0.5
     return Vote(
-        candidate=world.candidate(), score=score, blind=world.random.random() < 0.5, raced=raced
+        candidate=world.candidate(),
+        score=score,
+        blind=world.random.random() < 0.5,
+        raced=raced,
+        is_review=world.random.random() < 0.5,
+        risk=world.random.choice(("", "low", "high", "severe")),
     )
 
 

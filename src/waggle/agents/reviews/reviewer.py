@@ -18,9 +18,11 @@ from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
+from waggle.ranking.briefings import Risk
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, iter_evidence_lines
+from waggle.ranking.votes import Vote
 from waggle.secretscan.scanner import scan_text
-from waggle.space import LocalSpace
+from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.steering import list_task_messages
 from waggle.state.tasks import Task
@@ -101,6 +103,30 @@ class ReviewerVote(Struct, frozen=True, kw_only=True):
     rejects: bool
     by: Agent
     reason: str
+    risk: Risk | None = None
+    check: str = ""
+    follow_ups: tuple[str, ...] = ()
+
+
+def record_review(
+    space: LocalSpace, candidate: str, vote: ReviewerVote, *, is_advice: bool = False
+) -> None:
+    """Append `vote` on `candidate` to the log. If it `is_advice`, it counts as an abstention."""
+
+    def drop_secret(text: str) -> str:
+        return "" if space.scan_for_secrets(text, place="reason") else text
+
+    score = 0 if vote.rejects else 100
+    body = Vote(
+        candidate=candidate,
+        score=50 if is_advice else score,
+        reason=drop_secret(vote.reason),
+        is_review=True,
+        risk=vote.risk or "",
+        check=drop_secret(vote.check),
+        follow_ups=tuple(filter(drop_secret, vote.follow_ups)),
+    )
+    space.append(Draft(body=body), vote.by)
 
 
 def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None:

@@ -24,6 +24,7 @@ from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 from waggle.utils.parsing import format_byte_limit
 from waggle.worktree import commits
+from waggle.worktree.diff import measure_change
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""
@@ -110,12 +111,15 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     ):
         return None
     diff = commits.build_contextless_diff(repository, base, commit)
+    _, lines_added, lines_removed = measure_change(repository, base, commit)
     body = Candidate(
         task=task.id,
         commit=commit,
         base=base,
         result=tree,
         size=len(diff.encode()),
+        lines_added=lines_added,
+        lines_removed=lines_removed,
         tokens=claims.tokens,
         confidence=claims.confidence,
         supersedes=previous[0] if previous else None,

@@ -21,6 +21,7 @@ from waggle.commands.queue_notices import (
     format_other_targets,
 )
 from waggle.log.entry import format_writer
+from waggle.ranking.briefings import Briefing
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
@@ -86,6 +87,8 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """Its issue and pull request, if it has either."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about `result`."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -231,6 +234,7 @@ def _build_task_status_model(
         verdict=candidate.verdict if candidate else None,
         waits_for=scheduled.waits_for,
         forge=links.get(task),
+        briefing=leaderboard.load_briefing(space, scheduled.candidate),
         finding=queue.findings.get(task)
         or leaderboard.load_finding(space, task, scheduled.candidate)
         if candidate or scheduled.state == "failed"

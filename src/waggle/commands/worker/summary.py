@@ -16,6 +16,8 @@ from waggle.commands.answer_status import update_cached_tasks
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
 from waggle.log.entry import DEVICE_CHARS, format_writer
+from waggle.ranking.briefing_text import sort_riskiest_first
+from waggle.ranking.briefings import Briefing
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict, read_verdicts
@@ -59,6 +61,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The tasks that have to be done or approved first."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about `result`."""
 
 
 class ClientBackoff(Model, frozen=True, kw_only=True):
@@ -119,6 +123,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Tasks with several attempts that are not decided yet; `why` says how many were made."""
     unjudged: tuple[str, ...] = ()
     """The ready tasks whose agent had finished when its worker stopped."""
+    tests_fail: bool = False
+    """Whether what would land was tested, and tests fail that do not fail on the target."""
 
 
 Morning = QueueSummary  # the released name
@@ -164,6 +170,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         onto=cached.onto,
         to_land=len(cached.tips),
         tested=cached.tested,
+        tests_fail=cached.tests_fail,
         stuck=cached.stuck,
         stopped=select_by_state("stopped"),
         attempting=[
@@ -237,13 +244,14 @@ def _build_waiting_task_models(
             holds_up=blocked_counts[task],
             verdict=verdicts.get(cached_task.result or ""),
             waits_for=cached_task.waits_for,
+            briefing=leaderboard.load_briefing(space, cached_task.result),
             finding=leaderboard.load_finding(space, task, cached_task.result)
             if cached_task.result or cached_task.state == "failed"
             else RankingFinding(),
         )
         for task, cached_task in shown.items()
     ]
-    return sorted(tasks, key=lambda task: (task.finding.sort_key, -task.holds_up))
+    return sort_riskiest_first(sorted(tasks, key=lambda task: -task.holds_up))
 
 
 def _list_paused_agents(

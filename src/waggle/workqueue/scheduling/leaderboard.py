@@ -16,6 +16,7 @@ from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
 from waggle.ranking.answer_ranking import rank_answers
 from waggle.ranking.ballot import Ballot, BallotCandidate
+from waggle.ranking.briefings import Briefing, read_briefings
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
@@ -199,6 +200,14 @@ def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> 
         line="" if finding.kind == "none" else finding.line,
         level=None if is_other and finding.kind != "disagree" else finding.level,
     )
+
+
+def load_briefing(space: LocalSpace, candidate: str | None) -> Briefing:
+    """Return what the author and the reviewer wrote about `candidate`; nothing if it is None."""
+    if candidate is None:
+        return Briefing()
+    db = space.refresh_view()
+    return read_briefings(db, [candidate], get_trusted_replicas(db, space.replica))[candidate]
 
 
 def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | None) -> None:

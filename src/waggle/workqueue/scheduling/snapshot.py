@@ -252,6 +252,7 @@ def _save_status_cache(
         base=snapshot.target.commit,
         tips=snapshot.tips[1:],
         tested=snapshot.has_passing_tip,
+        tests_fail=snapshot.trees[-1] in snapshot.queue.failing,
         results=branch.candidates,
         landed=len(branch.landed) + sum(item.landed for item in working_set.settled.values()),
         unfit=snapshot.review_branch.excluded,

@@ -49,6 +49,7 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     tips: tuple[str, ...]
     """The branch's commits on top of the target."""
     tested: bool
+    tests_fail: bool = False
     results: tuple[str, ...] = ()
     """What would land, in order."""
     landed: int = 0

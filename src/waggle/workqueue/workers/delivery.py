@@ -21,6 +21,7 @@ from waggle.agents.reviews.reviewer import (
     ReviewerVote,
     choose_reviewer,
     load_task_text,
+    record_review,
     review_candidate,
 )
 from waggle.agents.runs.publish import WorkerReport, publish_commit
@@ -30,7 +31,6 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.ranking.verdicts import Verdict
-from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Run
 from waggle.state.task_lists import is_forge_task
@@ -167,11 +167,7 @@ class Delivery:
         if written is not None:
             self._record_test_runs(written.id, replace(judgement, gate=gate_result))
             if vote is not None:
-                reason = (
-                    "" if self.space.scan_for_secrets(vote.reason, place="reason") else vote.reason
-                )
-                body = Vote(candidate=written.id, score=0 if vote.rejects else 100, reason=reason)
-                self.space.append(Draft(body=body), vote.by)
+                record_review(self.space, written.id, vote)
         self.verdict = gate_result.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
