@@ -54,6 +54,10 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     """The assertions to decide between, or those that show why the first candidate is better."""
     review_reason: str = ""
     """Why the reviewer preferred a candidate, if it was asked. The text is untrusted."""
+    question: str = ""
+    """What the reviewer asks the task's author, if the task leaves a choice open. Untrusted."""
+    defect: str = ""
+    """The fault that the reviewer saw in the candidate that it did not prefer. Untrusted."""
     outdated_tests: list[str] = field(default_factory=list)
     """Existing tests that agents of several model families break."""
     needs_person: bool = False
