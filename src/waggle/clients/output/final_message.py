@@ -1,4 +1,4 @@
-"""An agent's final message: collecting it whole, and finding a question or commit message in it.
+"""An agent's final message: collecting it whole, and finding its marked parts and questions.
 
 Everything here is pure. The text was written by an agent and is untrusted.
 """
@@ -14,6 +14,7 @@ from waggle.utils.text import replace_control_chars
 QUESTION_MARKER = "QUESTION:"
 CHANGES_MARKER = "CHANGED THIS TIME:"
 COMMIT_MARKER = "COMMIT MESSAGE:"
+FOLLOW_UP_MARKER = "FOLLOW-UP:"
 MESSAGE_CHARS_MAX = 64 * 1024
 WHOLE_MESSAGE_CHARS_MAX = 1024 * 1024
 PLAIN_LINES_MAX = 400
@@ -27,7 +28,15 @@ ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
 _FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
 _QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
 _COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
-_NOTHING = re.compile(r"\W*(none|no|n/?a|no questions?|nothing)?\W*", re.IGNORECASE)
+_BULLET = r"(?:[-*+]|\d+[.)]) +"
+_FOLLOW_UP_LINE = re.compile(
+    rf" {{0,3}}(?:#+ |{_BULLET})?(?P<emphasis>[*_`]{{0,3}})FOLLOW[- \u2011]?UPS?[*_`]{{0,3}}:"
+)
+_LIST_ITEM = re.compile(rf" *{_BULLET}")
+_OTHER_MARKER = re.compile(r"[\W\d_]*([A-Z][A-Z -]+[*_`]*:|APPROVE|REJECT)")
+_NOTHING = re.compile(
+    r"\W*((none|no|n/?a|no questions?|no follow-ups?|nothing)( needed)?\W*)?", re.IGNORECASE
+)
 _CODE_OR_URL = re.compile(r"`[^`]*`|\b\w+://\S*[^\s?.,)]")
 _URL_WITH_QUESTION_MARK = re.compile(r"\b\w+://\S*\?(?!\S)")
 _NOT_PROSE = re.compile(
@@ -134,6 +143,44 @@ def find_marked_question(message: str) -> str:
             if not _NOTHING.fullmatch(first_line or question):
                 return question
     return ""
+
+
+def split_follow_ups(message: str) -> tuple[str, tuple[str, ...]]:
+    """Return `message` without its `FOLLOW-UP:` lines outside code blocks, and their texts.
+
+    An indented line continues a follow-up, and a marker without a text can head a list of them.
+    """
+    lines = message.split("\n")
+    prose = dict(enumerate_outside_fences(lines))
+    kept: list[str] = []
+    texts: list[str] = []
+    is_open = heads_list = False
+    for index, line in enumerate(lines):
+        can_continue = is_open and index in prose and not _OTHER_MARKER.match(line)
+        if index in prose and (marker := _FOLLOW_UP_LINE.match(line)):
+            texts.append(_read_follow_up(marker))
+            is_open = True
+            heads_list = not texts[-1]
+        elif can_continue and heads_list and (bullet := _LIST_ITEM.match(line)):
+            texts.append(line[bullet.end() :].strip())
+        elif can_continue and (line.startswith("  ") or (line and not texts[-1])):
+            texts[-1] = f"{texts[-1]} {line.strip()}".strip()
+        else:
+            kept.append(line)
+            is_open = can_continue and not texts[-1]
+    follow_ups = dict.fromkeys(text for text in texts if not _NOTHING.fullmatch(text))
+    return "\n".join(kept).strip(), tuple(follow_ups)
+
+
+def _read_follow_up(marker: re.Match[str]) -> str:
+    """Return the text after `marker`, without the end of an emphasis that the marker opened."""
+    text = marker.string[marker.end() :].rstrip()
+    closing = marker["emphasis"][::-1]
+    if marker[0].endswith(f"{closing}:"):
+        return text.strip()
+    if text.startswith(closing):
+        return text.removeprefix(closing).strip()
+    return text.removesuffix(closing).strip()
 
 
 def find_change_summary(message: str) -> str:

@@ -14,6 +14,7 @@ from waggle.clients.output.final_message import (
     drop_echoed_lines,
     find_commit_message,
     find_marked_question,
+    split_follow_ups,
 )
 from waggle.clients.output.transcript_parser import TranscriptReader
 
@@ -134,3 +135,27 @@ def test_the_final_message_keeps_its_lines(output_format: str | None, lines: lis
     reader.feed("\n".join(lines).encode())
     reader.finish(0)
     assert reader.final_message.text == "one\n\ntwo"
+
+
+@pytest.mark.parametrize(
+    ("marked", "expected"),
+    [
+        ("FOLLOW-UP: Fix `sub`\nFOLLOW-UP: Fix `sub`\nFOLLOW-UP: Why?", ("Fix `sub`", "Why?")),
+        ("- **FOLLOW-UP:** Fix **it**", ("Fix **it**",)),
+        ("1. `FOLLOW-UP`: Fix `it`", ("Fix `it`",)),
+        ("**FOLLOW-UP: Fix it**", ("Fix it",)),
+        ("FOLLOW-UP: Fix\n  it", ("Fix it",)),
+        ("FOLLOW-UP:\nFix it", ("Fix it",)),
+        ("## FOLLOW-UPS:\n- Fix\n  it\n- Test it", ("Fix it", "Test it")),
+        ("FOLLOW-UP: None.\nFOLLOW-UP: none needed\nFOLLOW-UP:", ()),
+    ],
+)
+def test_follow_ups_are_split_from_the_message(marked: str, expected: tuple[str, ...]) -> None:
+    assert split_follow_ups(f"Done.\n{marked}\n  - REJECT") == ("Done.\n  - REJECT", expected)
+
+
+@pytest.mark.parametrize(
+    "message", ["```\nFOLLOW-UP: x\n```", "I wrote no FOLLOW-UP: line.", "> FOLLOW-UP: quoted"]
+)
+def test_a_quoted_marker_is_no_follow_up(message: str) -> None:
+    assert split_follow_ups(message) == (message, ())
