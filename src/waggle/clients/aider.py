@@ -75,7 +75,8 @@ AIDER = Client(
         parse_line=_parse_line,
         notice_pattern=_NOTICE_PATTERN,
         retry_pattern=r"^(?:litellm\.\w+: )+(.+)",
-        reply_end=r"^Tokens: \S+ sent.*$",
+        # The banner's last line counts too, so that the banner is not part of the first reply.
+        reply_end=r"^Tokens: \S+ sent.*$|^Repo-map:.*$(?=(?s:.*)^Tokens: )",
     ),
     cloud_selectors=providers.CLOUD_SELECTORS_BY_MODEL,
     files=ClientFiles(

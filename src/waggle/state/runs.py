@@ -60,6 +60,8 @@ class FinishedWork(Struct, frozen=True, kw_only=True, omit_defaults=True):
     text_hash: TextHash
     message: Annotated[str, Meta(max_length=4096)] | None = None
     flags: tuple[Annotated[str, Meta(max_length=1024)], ...] = ()
+    report: str = ""
+    follow_ups: tuple[str, ...] = ()
 
 
 class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.races import resume
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs import author_reports, prompts, task_text
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -180,6 +180,7 @@ def _build_prompt_and_work_from_candidate(
     continued = build_earlier_work(space, previous_run, run, request.replace("WHOSE", "your", 1))
     earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)
     task_prompt = task_text.load_prompt_with_answers(space, task)
+    task_prompt += author_reports.quote_reports(space, [candidate], ())
     introduction = _PREVIOUS_ATTEMPT_PROMPT.format(task=task_prompt, change=change)
     return introduction + request.replace("WHOSE", "that", 1), earlier
 

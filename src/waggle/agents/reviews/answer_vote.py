@@ -21,9 +21,9 @@ from waggle.agents.reviews import reviewer
 from waggle.agents.runs.answer_states import record_answer_states
 from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
 from waggle.agents.runs.query import ClientAnswer, query_agent
-from waggle.agents.runs.reports import truncate_middle
 from waggle.agents.runs.submission import format_exit_status
 from waggle.clients.output.answer_text import AnswerVote, parse_votes
+from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import candidates, outcome, votes

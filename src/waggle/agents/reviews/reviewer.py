@@ -13,8 +13,8 @@ from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.runs import prompts
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.rebases import apply_change
-from waggle.agents.runs.reports import truncate_middle
 from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent

@@ -20,6 +20,7 @@ text_versions     the hashes of that text
 chosen_answers    reads which answer completes a task
 answer_states     stores that as the task's state
 reports           the claims, commit message or question that an agent reports
+author_reports    stores its final message, and passes that on to later work
 side_commits      work that an agent left on branches or in stashes
 uncaptured_files  work in a run directory that is missing from the candidate
 submission        what an agent submits at the end of its run

@@ -103,6 +103,9 @@ class AgentRun:
         """The agent's edits to its copies of shared files."""
         self.other_tasks = ""
         """The paragraph that names the other tasks in progress."""
+        self.continued_candidate = earlier.candidate if earlier else None
+        """The candidate that the agent rebases or revises, whose report the new one keeps."""
+        self.is_rebase = False
         self._question = ""
         self._spent_ms = 0
         """How long the agent ran before its last start. One time limit covers all its starts."""

@@ -6,7 +6,7 @@ import asyncio
 import glob
 import os
 
-from waggle.agents.runs import reports, run_answers, uncaptured_files
+from waggle.agents.runs import author_reports, reports, run_answers, uncaptured_files
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
@@ -113,12 +113,12 @@ class AttemptRunner(AgentRun):
         if full_commit is None or is_unchanged:
             self._end_without_changes(status, process_end)
             return
-        await self._publish_and_end_run(
-            full_commit,
-            await asyncio.to_thread(self._build_claims, tree, report),
-            status,
-            process_end,
-        )
+        claims = await asyncio.to_thread(self._build_claims, tree, report)
+        if self.continued_candidate:
+            claims = author_reports.inherit_report(
+                self.space, claims, self.continued_candidate, is_rebase=self.is_rebase
+            )
+        await self._publish_and_end_run(full_commit, claims, status, process_end)
 
     def _end_without_changes(self, status: EndStatus, process_end: ProcessEnd) -> None:
         note = "made no changes"
@@ -347,7 +347,7 @@ class AttemptRunner(AgentRun):
         """Return what the agent asked before it ended with `status` and `commit`, or ""."""
         if status == "stopped":
             return ""
-        message = self._read_final_message()
+        message = final_message.remove_follow_ups(self._read_final_message())
         question = final_message.strip_terminal_controls(report.question or "")
         question = question or final_message.find_marked_question(message)
         if question or status != "done":
@@ -359,11 +359,20 @@ class AttemptRunner(AgentRun):
 
     def _build_claims(self, tree: Worktree, report: AgentReport) -> Claims:
         """Return what the agent reported about its change, including its commit message."""
-        report = reports.complete_report(self.space, report, self._read_final_message())
+        final_text = self._read_final_message()
+        report = reports.complete_report(self.space, report, final_text)
         text = report.message or read_agent_message(self.space.repository, tree, self.base)
+        text, committed_follow_ups = final_message.split_follow_ups(text or "")
         message = reports.sanitize_commit_message(self.space, text) if text else ""
         if message is None:
             self._emit(
                 "warning", message="dropped the commit message because it may contain a secret"
             )
-        return reports.build_claims(report, self.conversation.tokens, message or None)
+        claims = reports.build_claims(report, self.conversation.tokens, message or None)
+        reader = self.conversation.reader
+        if reader.has_events and not reader.final_message.chars:
+            final_text = ""  # the client's own notices are not its model's words
+        prose, follow_ups = final_message.find_report(final_text)
+        return author_reports.add_report(
+            self.space, claims, prose, follow_ups + committed_follow_ups
+        )

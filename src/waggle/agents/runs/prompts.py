@@ -128,7 +128,7 @@ def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes
 def format_answers(questions: Iterable[AgentQuestion]) -> str:
     """Return the answered `questions` as text to append to a prompt; "" if there are none."""
     exchanges = [
-        f"An agent asked:\n\n{_format_blockquote(question.text)}\n\nThe operator answered:\n\n"
+        f"An agent asked:\n\n{format_blockquote(question.text)}\n\nThe operator answered:\n\n"
         f"{question.answer}"
         for question in questions
         if question.answer is not None
@@ -136,5 +136,6 @@ def format_answers(questions: Iterable[AgentQuestion]) -> str:
     return "\n\n---\n\n" + "\n\n".join(exchanges) if exchanges else ""
 
 
-def _format_blockquote(text: str) -> str:
+def format_blockquote(text: str) -> str:
+    """Return `text` with each of its lines marked as a quotation."""
     return textwrap.indent(text, "> ", lambda _line: True)

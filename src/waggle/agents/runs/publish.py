@@ -10,24 +10,28 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.clients.output.final_message import CUT_MARK, truncate_middle
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.log.entry import Agent
+from waggle.log.entry import Agent, encode_canonical
 from waggle.ranking import candidates
 from waggle.ranking.answer_choice import ANSWER_FILE
-from waggle.ranking.candidates import Candidate
+from waggle.ranking.candidates import FOLLOW_UP_CHARS_MAX, Candidate
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.answers import AnswersUsed
 from waggle.state.branch import split_candidates
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
+from waggle.utils.clock import ENTRY_BYTES_MAX
 from waggle.utils.parsing import format_byte_limit
 from waggle.worktree import commits
 from waggle.worktree.diff import measure_change
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""
+_BODY_BYTES_MAX = ENTRY_BYTES_MAX - 4096
+"""Leaves room for the fields that every entry has."""
 AuthorKind = Literal["freely", "race", "blind"]
 """Who made a candidate: any caller, an agent in a race, or one that saw no other candidates."""
 
@@ -50,13 +54,15 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
 
 
 class Claims(Struct, frozen=True, kw_only=True):
-    """What an author reports about its candidate. Agents write it to WAGGLE_REPORT as JSON."""
+    """What an author reports about its candidate."""
 
     confidence: int | None = None
     tokens: int | None = None
     summary: str | None = None
     message: str | None = None
     """The commit message that it should land with."""
+    report: str = ""
+    follow_ups: tuple[str, ...] = ()
 
 
 def _find_authors_latest_candidate(
@@ -127,6 +133,8 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
         denied_hosts=tuple(denied_hosts),
         summary=claims.summary,
         message=claims.message,
+        report=claims.report,
+        follow_ups=claims.follow_ups,
         raced=raced,
         blind=origin == "blind",
         person=_read_git_identity(repository),
@@ -134,6 +142,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     )
     if worker_report is not None:
         body = replace(body, **asdict(worker_report))
+    body = _shorten_report_to_fit(body)
     # A worker's base consists of other candidates, which every device has, so including its history
     # publishes nothing unintended.
     draft = Draft(
@@ -144,6 +153,15 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     written = space.append(draft, by)
     space.commit_journal()
     return written
+
+
+def _shorten_report_to_fit(body: Candidate) -> Candidate:
+    """Return `body` with as much of its report as its other fields leave room for in an entry."""
+    while (body.report or body.follow_ups) and len(encode_canonical(body)) > _BODY_BYTES_MAX:
+        if len(body.report) <= FOLLOW_UP_CHARS_MAX:
+            return replace(body, report=CUT_MARK.strip(), follow_ups=())
+        body = replace(body, report=truncate_middle(body.report, len(body.report) // 2))
+    return body
 
 
 def _hash_task_prompt(space: LocalSpace, task: Task) -> str:

@@ -28,12 +28,15 @@ from waggle.worktree import agent_home
 REPORT_FILE = ".waggle-report.json"
 """The file in an agent's home directory that $WAGGLE_REPORT names."""
 SUMMARY_CHARS_MAX = 1000
-_ELLIPSIS = "\n[...]\n"
 
 
-class AgentReport(Claims, frozen=True, kw_only=True):
+class AgentReport(msgspec.Struct, frozen=True, kw_only=True):
     """The JSON object that an agent may write to $WAGGLE_REPORT."""
 
+    confidence: int | None = None
+    tokens: int | None = None
+    summary: str | None = None
+    message: str | None = None
     question: str | None = None
     answer: str | None = None
 
@@ -82,8 +85,8 @@ def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
 
 def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
     """Append the question `text` of `run` to the log, once, and return it as it was stored."""
-    question = command_lines.abbreviate_home(text)
-    stored = truncate_middle(question, QUESTION_CHARS_MAX)
+    question = command_lines.abbreviate_home(final_message.remove_follow_ups(text))
+    stored = final_message.truncate_middle(question, QUESTION_CHARS_MAX)
     if _may_hold_secret(space, question, stored):
         stored = (
             "The agent's question may contain a secret, so it was not stored. To read it, run "
@@ -99,14 +102,6 @@ def format_question_note(task: str, question: str) -> str:
     """Return a one-line note for a run. The command comes first, so truncation cannot hide it."""
     command = f"waggle answer {shorten_id(task)} TEXT"
     return f"{QUESTION_NOTE_PREFIX}`{command}`): {' '.join(question.split())}"
-
-
-def truncate_middle(text: str, chars_max: int) -> str:
-    """Return `text` with its middle left out if it is longer than `chars_max`."""
-    if len(text) <= chars_max:
-        return text
-    half = (chars_max - len(_ELLIPSIS)) // 2
-    return f"{text[:half]}{_ELLIPSIS}{text[-half:]}"
 
 
 def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:

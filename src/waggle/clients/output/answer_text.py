@@ -9,10 +9,9 @@ import re
 
 from msgspec import Struct
 
-from waggle.clients.output.final_message import ANSI_ESCAPE, enumerate_outside_fences
+from waggle.clients.output.final_message import ANSI_ESCAPE, ANSWER_LINE, enumerate_outside_fences
 
 ANSWER_MARKER = "ANSWER:"
-_ANSWER_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}ANSWER[*_]{0,2}:(?:\*\*|__)?")
 _CONFIDENCE_LINE = re.compile(r"[*_ ]*CONFIDENCE[*_]*:[*_ ]*(100|[0-9]{1,2})[%*_.\s]*")
 _VOTE_LINE = re.compile(r"[-*_` ]*VOTE ([0-9]{1,4})[*_]*:[*_ ]*(UP|DOWN)\b(.*)", re.IGNORECASE)
 
@@ -41,7 +40,7 @@ def parse_answer(message: str) -> ParsedAnswer:
             del lines[index]
             break
     text = "\n".join(lines).lstrip("\n").rstrip()
-    if marker := _ANSWER_LINE.match(text):
+    if marker := ANSWER_LINE.match(text):
         text = text[marker.end() :].lstrip()
     return ParsedAnswer(text, confidence)
 
@@ -50,7 +49,7 @@ def find_marked_answer(message: str) -> str:
     """Return everything after the first `ANSWER:` that starts a line outside a code block."""
     lines = message.split("\n")
     for index, line in enumerate_outside_fences(lines):
-        if marker := _ANSWER_LINE.match(line):
+        if marker := ANSWER_LINE.match(line):
             return "\n".join([line[marker.end() :], *lines[index + 1 :]]).strip()
     return ""
 

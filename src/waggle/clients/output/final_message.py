@@ -23,11 +23,18 @@ ASKING_LINES_MAX = 30
 """A question without a marker must be in this many last lines of prose."""
 LINE_CHARS_MAX = 2000
 """Only the end of a longer line is searched for a question without a marker."""
+CUT_WORD_CHARS_MAX = 100
+"""A cut moves to the next space only if that is this near. Some languages have no spaces."""
+CUT_MARK = " [...] "
 
 ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
 _FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
 _QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
 _COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
+ANSWER_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}ANSWER[*_]{0,2}:(?:\*\*|__)?")
+_CHANGE_SUMMARY = re.compile(
+    rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W{{0,20}}COMMIT MESSAGE|\Z)"
+)
 _BULLET = r"(?:[-*+]|\d+[.)]) +"
 _FOLLOW_UP_LINE = re.compile(
     rf" {{0,3}}(?:#+ |{_BULLET})?(?P<emphasis>[*_`]{{0,3}})FOLLOW[- \u2011]?UPS?[*_`]{{0,3}}:"
@@ -102,11 +109,11 @@ class FinalMessage:
         self._pieces.append(text)
         self.chars += len(text)
         if self.chars > WHOLE_MESSAGE_CHARS_MAX:
-            self._pieces = [self.model_message[-MESSAGE_CHARS_MAX:]]
+            self._pieces = [truncate_middle(self.model_message, MESSAGE_CHARS_MAX)]
 
     @property
     def model_message(self) -> str:
-        """The model's last message as it was written, or only its end if it is too long."""
+        """The model's last message as it was written, or without its middle if it is too long."""
         return "".join(self._pieces)
 
     def close_message(self) -> None:
@@ -117,8 +124,21 @@ class FinalMessage:
     def text(self) -> str:
         """The final message, with its line breaks and without control characters."""
         text = self.model_message or b"\n".join(self._lines).decode(errors="replace")
+        if not self.chars and len(self._lines) == PLAIN_LINES_MAX:
+            text = f"{CUT_MARK}\n{text}"
         text = re.split(self._reply_end, text, flags=re.MULTILINE)[-2:][0]
-        return strip_terminal_controls(text[-MESSAGE_CHARS_MAX:])
+        return strip_terminal_controls(truncate_middle(text, MESSAGE_CHARS_MAX))
+
+
+def truncate_middle(text: str, chars_max: int) -> str:
+    """Return `text` with the words in its middle left out if it is longer than `chars_max`."""
+    if len(text) <= chars_max:
+        return text
+    half = (chars_max - len(CUT_MARK)) // 2
+    cut_word = rf"\S{{0,{CUT_WORD_CHARS_MAX}}}"
+    start = re.sub(rf"\s{cut_word}\Z", "", text[:half])
+    end = re.sub(rf"\A{cut_word}\s", "", text[-half:])
+    return f"{start}{CUT_MARK}{end}"
 
 
 def strip_terminal_controls(text: str) -> str:
@@ -135,7 +155,7 @@ def drop_echoed_lines(message: str, prompt: str) -> str:
 
 def find_marked_question(message: str) -> str:
     """Return everything after the first `QUESTION:` that starts a line outside a code block."""
-    lines = message.split("\n")
+    lines = remove_follow_ups(message).split("\n")
     for index, line in enumerate_outside_fences(lines):
         if marker := _QUESTION_LINE.match(line):
             first_line = line[marker.end() :].strip()
@@ -156,6 +176,8 @@ def split_follow_ups(message: str) -> tuple[str, tuple[str, ...]]:
     texts: list[str] = []
     is_open = heads_list = False
     for index, line in enumerate(lines):
+        if is_open and not line and kept[-1:] == [""]:
+            kept.pop()  # the follow-ups were a paragraph of their own
         can_continue = is_open and index in prose and not _OTHER_MARKER.match(line)
         if index in prose and (marker := _FOLLOW_UP_LINE.match(line)):
             texts.append(_read_follow_up(marker))
@@ -169,7 +191,12 @@ def split_follow_ups(message: str) -> tuple[str, tuple[str, ...]]:
             kept.append(line)
             is_open = can_continue and not texts[-1]
     follow_ups = dict.fromkeys(text for text in texts if not _NOTHING.fullmatch(text))
-    return "\n".join(kept).strip(), tuple(follow_ups)
+    return "\n".join(kept).strip("\n"), tuple(follow_ups)
+
+
+def remove_follow_ups(message: str) -> str:
+    """Return `message` without its follow-ups."""
+    return split_follow_ups(message)[0]
 
 
 def _read_follow_up(marker: re.Match[str]) -> str:
@@ -185,8 +212,25 @@ def _read_follow_up(marker: re.Match[str]) -> str:
 
 def find_change_summary(message: str) -> str:
     """Return the last paragraph that starts with `CHANGES_MARKER`, without it, or ""."""
-    pattern = rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W{{0,20}}COMMIT MESSAGE|\Z)"
-    return "".join(re.findall(pattern, message)[-1:]).strip()
+    return "".join(_CHANGE_SUMMARY.findall(remove_follow_ups(message))[-1:]).strip()
+
+
+def find_report(message: str) -> tuple[str, tuple[str, ...]]:
+    """Return `message` without the marked parts that are stored separately, and its follow-ups."""
+    message, follow_ups = split_follow_ups(message)
+    message, block = _split_commit_block(message)
+    lines = _CHANGE_SUMMARY.sub("", message).split("\n")
+    for index, line in list(enumerate_outside_fences(lines)):
+        if marker := ANSWER_LINE.match(line):
+            lines[index] = line[marker.end() :].lstrip()
+        elif marker := _QUESTION_LINE.match(line):
+            if marker.end() == len(line) or find_marked_question(line):
+                del lines[index:]
+                break
+            lines[index] = ""
+    report = re.sub(r"\n{3,}", "\n\n", "\n".join(lines)).strip().removesuffix("\n---").rstrip()
+    has_words = re.search(r"\w", report)  # an echoed prompt leaves its code fences
+    return report if has_words else "", follow_ups + split_follow_ups(block)[1]
 
 
 def contains_question(message: str, *, has_work: bool = False) -> bool:
@@ -220,16 +264,25 @@ def _is_question(sentence: str) -> bool:
 
 
 def find_commit_message(message: str) -> str:
-    """Return the text of the last `COMMIT MESSAGE:` block in `message`, or "" if it has none.
+    """Return the text of the last `COMMIT MESSAGE:` block in `message`, or "" if it has none."""
+    _, block = _split_commit_block(remove_follow_ups(message))
+    return re.sub(r"\A`([^`\n]+)`$", r"\1", remove_follow_ups(block), flags=re.MULTILINE)
+
+
+def _split_commit_block(message: str) -> tuple[str, str]:
+    """Return `message` without its last `COMMIT MESSAGE:` block, and the text of that block.
 
     The block ends with its code fence if it is in one, else at a question or the message's end.
     """
     lines = message.split("\n")
     starts = [index for index, line in enumerate(lines) if _COMMIT_LINE.match(line)]
     if not starts:
-        return ""
+        return message, ""
     start = starts[-1]
+    before = lines[:start]
     is_fenced = start not in dict(enumerate_outside_fences(lines))
+    if is_fenced:
+        del before[max(index for index, line in enumerate(lines[:start]) if _FENCE.match(line))]
     first_line = _COMMIT_LINE.sub("", lines[start], count=1).strip()
     block = "\n".join([first_line, *lines[start + 1 :]]).strip().split("\n")
     if not is_fenced and _FENCE.match(block[0]):
@@ -239,7 +292,8 @@ def find_commit_message(message: str) -> str:
     paragraphs = "\n".join(block[:end]).strip().split("\n\n")
     if len(paragraphs) > 1 and not is_fenced and _is_sign_off(paragraphs[-1]):
         del paragraphs[-1]
-    return re.sub(r"\A`([^`\n]+)`$", r"\1", "\n\n".join(paragraphs), flags=re.MULTILINE)
+    after = block[end + 1 :] if is_fenced else block[end:]
+    return "\n".join(before + after), "\n\n".join(paragraphs)
 
 
 def _is_sign_off(paragraph: str) -> bool:

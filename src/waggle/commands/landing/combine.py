@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
 from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
+from waggle.agents.runs.author_reports import combine_reports
 from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
@@ -96,12 +97,13 @@ def combine(
             format_writer(candidate.author, context.space.replica)
             for candidate in (candidate_a, candidate_b)
         )
+        claims = Claims(summary=f"merge of the candidates by {authors}")
         written = publish_commit(
             context.space,
             task,
             commit,
             context.agent,
-            claims=Claims(summary=f"merge of the candidates by {authors}"),
+            claims=combine_reports(context.space, claims, [candidate_a.id, candidate_b.id]),
             key=context.get_stored_idempotency_key(),
         )
         if written is None:

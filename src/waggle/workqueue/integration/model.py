@@ -262,6 +262,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The candidates of the task's dependencies that the base contains."""
     initial_change: tuple[str, str] | None = None
     """A change to continue from, as the commits before and after it."""
+    continues: str | None = None
+    """The candidate with that change, unless it is a checkpoint."""
     continues_unfinished: bool = False
     """Whether that change is what an agent left when it crashed or ran out of time."""
     extra_prompt: str = ""

@@ -9,6 +9,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.runs.author_reports import quote_reports
 from waggle.agents.runs.prompts import format_answers
 from waggle.space import LocalSpace
 from waggle.state.costs import rank_agents_by_price
@@ -110,7 +111,8 @@ class AttemptPlanner:
         answers = "" if answered else format_answers(questions)
         if scheduled.candidate_to_rebase is not None:
             old = queue_state.candidates[scheduled.candidate_to_rebase]
-            plan = replace(plan, extra_prompt=answers)
+            reports = quote_reports(self._space, [old.id], plan.based_on)
+            plan = replace(plan, extra_prompt=answers + reports)
             return self._plan_rebase(snapshot, plan, old, earlier_attempts)
         initial_change = (
             None
@@ -125,9 +127,13 @@ class AttemptPlanner:
         if outdated and not joined_attempt and scheduled.failures < FRESH_START_FAILURES:
             initial_change = initial_change or (outdated.base, outdated.commit)
             extra_prompt += self._describe_outdated(outdated)
+        continued = _find_candidate_with_change(snapshot, task.id, initial_change)
+        reported = [continued, *(item.candidate for item in failed[-REPORTED_FAILURES_MAX:])]
+        extra_prompt += quote_reports(self._space, [*filter(None, reported)], plan.based_on)
         return replace(
             plan,
             initial_change=initial_change,
+            continues=continued,
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
@@ -336,6 +342,15 @@ def _list_authors(
         spec for spec in agents if command_lines.abbreviate_home(spec) == author.command
     ]
     return same_command or [spec for spec in agents if get_vendor(spec) == author.vendor]
+
+
+def _find_candidate_with_change(
+    snapshot: Snapshot, task: str, change: tuple[str, str] | None
+) -> str | None:
+    """Return the latest candidate of `task` that has the base and commit in `change`, if any."""
+    candidates = snapshot.queue.candidates.values()
+    same = [item for item in candidates if item.task == task and (item.base, item.commit) == change]
+    return max(same, key=lambda item: item.at).id if same else None
 
 
 def _find_outdated_candidate(

@@ -11,8 +11,10 @@ from collections.abc import AsyncIterator, Sequence
 from msgspec.structs import replace
 
 from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.author_reports import add_report
 from waggle.agents.runs.submission import Submission
 from waggle.log.entry import DEVICE_CHARS
+from waggle.space import LocalSpace
 from waggle.state.runs import FinishedWork, list_finished_work
 from waggle.view.pools import filter_enrolled
 from waggle.view.trust import get_trusted_replicas
@@ -62,6 +64,8 @@ def describe_finished_work(
         text_hash=attempt.steering.text_hash,
         message=work.claims.message,
         flags=work.flags,
+        report=work.claims.report,
+        follow_ups=work.claims.follow_ups,
     )
 
 
@@ -88,9 +92,14 @@ def adopt_finished_work(
     return None, plan
 
 
-def restore_submission(submission: Submission, work: FinishedWork | None) -> Submission:
-    """Return `submission` with the commit message and warnings of the adopted `work`, if any."""
+def restore_submission(
+    space: LocalSpace, submission: Submission, work: FinishedWork | None
+) -> Submission:
+    """Return `submission` with the messages and warnings of the adopted `work`, if any."""
     if work is None:
         return submission
     flags = tuple(dict.fromkeys((*work.flags, *submission.flags)))
-    return replace(submission, claims=replace(submission.claims, message=work.message), flags=flags)
+    claims = replace(submission.claims, message=work.message)
+    if work.report or work.follow_ups:
+        claims = add_report(space, claims, work.report, work.follow_ups)
+    return replace(submission, claims=claims, flags=flags)

@@ -176,7 +176,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         submitted: list[Submission] = []
 
         async def publish(submission: Submission) -> DeliveryResult:
-            submission = finished_runs.restore_submission(submission, adopted)
+            submission = finished_runs.restore_submission(self.space, submission, adopted)
             submitted.append(submission)
             progress.working -= 1
             progress.wakeup.set()
@@ -196,6 +196,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         attempt.submits_when_stopped = False
         attempt.other_tasks = plan.other_tasks
+        if plan.rebases or start_commit:
+            attempt.continued_candidate = plan.rebases or plan.continues
+            attempt.is_rebase = bool(plan.rebases)
         adopted = None
         try:
             tree = await attempt.get_or_create_worktree()
