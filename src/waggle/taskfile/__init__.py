@@ -20,6 +20,7 @@ list_import   writes those changes
 QUEUE.md:
 
 markdown      finds the items of Markdown lists
+titles        tells an item's title from the description below it
 headings      what headings such as Done say about the items below them
 line          parses and formats the line of one task
 document      parses and formats the whole file

@@ -29,6 +29,7 @@ from waggle.taskfile.line import (
     strip_checkbox,
 )
 from waggle.taskfile.markdown import Block, Item, parse_blocks, read_details
+from waggle.taskfile.titles import TitleSplitter
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
 REFUSED_SECTION = "Not understood"
@@ -111,14 +112,17 @@ class ParsedDocument(Struct, frozen=True, kw_only=True):
         return read_details(self.lines, item, stops)
 
 
-def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:
+def parse_document(
+    text: str, *, bullets: bool = True, titles: Iterable[str] = ()
+) -> ParsedDocument:
     """Parse a QUEUE.md. Without `bullets`, every line next to a task line is a task too.
 
-    That is the format that earlier versions wrote.
+    That is the format that earlier versions wrote. `titles` are those of existing tasks.
     """
     check_limit(text.count("\n"), MARKDOWN_LINES_MAX, "lines")
     lines = text.split("\n")
     blocks = parse_blocks(lines)
+    split_item = TitleSplitter(titles).split_item
     headings: tuple[Heading, ...] = ()
     entries: list[TaskEntry] = []
     managed_lines: set[int] = set()
@@ -148,7 +152,9 @@ def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:
         headings = () if in_managed_region else update_headings(headings, block)
         section = get_section_kind(headings)
         entries += [
-            structs.replace(entry, section=section, block_start=block.start)
+            structs.replace(
+                entry, item=split_item(entry.item), section=section, block_start=block.start
+            )
             for entry in block_entries
         ]
         if in_managed_region:
@@ -162,7 +168,9 @@ def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:
             prose_lines += block.stop - block.start
     return ParsedDocument(
         lines=lines,
-        blocks=blocks,
+        blocks=[
+            structs.replace(block, items=tuple(map(split_item, block.items))) for block in blocks
+        ],
         entries=entries,
         managed_start=managed_start,
         managed_lines=managed_lines,

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -24,6 +25,7 @@ from waggle.state import tasks
 from waggle.state.task_entries import State, TaskAdd, TaskEdit
 from waggle.state.tasks import Task
 from waggle.utils.parsing import decode_json
+from waggle.utils.text import ELLIPSIS
 
 _KEY = re.compile(r"page (\S+) +(add|set|retire|state|tell) (\S+)(?: (open|done|dropped))?")
 """Also matches the keys that earlier versions wrote for hand-written lists."""
@@ -74,6 +76,16 @@ def read_body_values(body: TaskAdd) -> TaskValues:
         depends=tuple(sorted(body.depends)),
         assignee=body.assignee,
     )
+
+
+def list_whole_titles(space: LocalSpace, records: Iterable[ImportedTask] = ()) -> set[str]:
+    """Return the titles of all tasks, and those that `records` were imported with, unshortened."""
+    values = [
+        read_body_values(task.body) for task in tasks.list_visible_tasks(space.refresh_view())
+    ]
+    values += [record.values for record in records]
+    whole = {item.prompt.partition("\n")[0] for item in values if item.title.endswith(ELLIPSIS)}
+    return whole | {item.title for item in values}
 
 
 def read_import_history(space: LocalSpace) -> ImportHistory:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from itertools import chain
 
 from msgspec import Struct, field
 
@@ -19,6 +20,7 @@ from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.taskfile.history import (
     ImportedTask,
     ImportHistory,
+    list_whole_titles,
     read_body_values,
     read_import_history,
 )
@@ -36,6 +38,7 @@ from waggle.taskfile.queue_import import QueueImporter, preview_queue_edits
 from waggle.taskfile.rows import get_task_number
 from waggle.taskfile.snapshot import QueueSnapshot
 from waggle.taskfile.source import Source, load_source
+from waggle.taskfile.titles import CONTINUATION_LINE
 from waggle.taskfile.writer import EntryWriter, ImportOutcome
 from waggle.utils.text import format_count
 
@@ -131,8 +134,12 @@ def _import_foreign_file(
         else f"file\n{task_list.scope}\n{location}"
     )
     records: Sequence[ImportedTask] = history.sources.get(name, [])
-    if records and task_list.format == "markdown" and task_list.skipped:
-        task_list = source.read_tasks(None, {record.values.title for record in records})
+    titles: set[str] = set()
+    if space and not task_list.is_export and CONTINUATION_LINE.search(source.text):
+        titles = list_whole_titles(space, records or chain(*history.sources.values()))
+    if titles or (records and task_list.format == "markdown" and task_list.skipped):
+        own_titles = {record.values.title for record in records}
+        task_list = source.read_tasks(options.tag, own_titles, titles)
     if space and not (records or options.is_new_list):
         records = _find_tasks_from_elsewhere(space, task_list, history)
     if task_list.is_export:
@@ -155,7 +162,7 @@ def _import_foreign_file(
         outcome.added = list(outcome.task_by_line.values())
     if options.rewrite:
         snapshot = QueueSnapshot(rows=(), numbers={})
-        layout = parse_document(source.text)
+        layout = parse_document(source.text, titles=titles)
         existing = QueueFile(
             path=source.path, text=source.text, key="", snapshot=snapshot, layout=layout
         )

@@ -13,6 +13,7 @@ from waggle.state.duplicate_titles import (
 from waggle.state.task_entries import TITLE_CHARS_MAX
 from waggle.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.taskfile.history import ImportedTask
+from waggle.taskfile.writer import NOTES_SEPARATOR
 from waggle.utils.text import ELLIPSIS
 
 REWORDED_PERCENT_MIN = 30
@@ -48,13 +49,14 @@ def match_items(
     """
     matcher = _Matcher(task_list.tasks, [r for r in records if _can_match(task_list, r)])
     if task_list.is_export:
-        matcher.match_by_key(lambda item, _title: item)
+        matcher.match_by_key(lambda item, *_: item)
         return matcher.matches
-    matcher.match_by_key(lambda item, title: (item, title))
-    matcher.match_by_key(lambda _item, title: title)
+    matcher.match_by_key(lambda item, title, notes: (item, title, notes))
+    matcher.match_by_key(lambda item, title, _notes: (item, title))
+    matcher.match_by_key(lambda _item, title, _notes: title)
     is_same_list = bool(matcher.matches) or task_list.format != "markdown"
     matcher.match_by_key(
-        lambda item, _title: item,
+        lambda item, *_: item,
         lambda item, record: (
             (is_same_list and not record.is_retired and _is_safe_to_reword(item, record))
             or _compare_titles(item.title, record.values.title) >= CERTAIN_PERCENT_MIN
@@ -98,15 +100,19 @@ class _Matcher:
 
     def match_by_key(
         self,
-        build_key: Callable[[str, str], Hashable],
+        build_key: Callable[[str, str, str], Hashable],
         accepts: Callable[[SourceTask, ImportedTask], bool] = lambda _item, _record: True,
     ) -> None:
-        """Pair items and tasks for which `build_key(item digest, title)` is equal, in order."""
+        """Pair items and tasks with equal `build_key(item digest, title, notes)`, in order."""
         queues: dict[Hashable, deque[ImportedTask]] = {}
         for record in sorted(self.records.values(), key=lambda record: record.is_retired):
-            queues.setdefault(build_key(record.item, record.values.title), deque()).append(record)
+            notes = record.values.prompt.partition(NOTES_SEPARATOR)[2]
+            key = build_key(record.item, record.values.title, notes)
+            queues.setdefault(key, deque()).append(record)
         for index, item in list(self.items.items()) if queues else ():
-            queue = queues.get(build_key(digest_item(item), shorten_title(item.title)))
+            queue = queues.get(
+                build_key(digest_item(item), shorten_title(item.title), item.details)
+            )
             if queue and accepts(item, queue[0]):
                 self._record_match(index, queue.popleft())
 
@@ -116,12 +122,14 @@ class _Matcher:
         trigrams = [extract_trigrams(record.values.title) for record in records if self.items]
         pairs = []
         for position, (index, item) in enumerate(self.items.items() if records else ()):
-            own = extract_trigrams(shorten_title(item.title))
+            # Earlier versions joined an item's description to its title.
+            joined = " ".join([item.title, *item.details.partition("\n\n")[0].split()])
+            forms = [extract_trigrams(shorten_title(title)) for title in {item.title, joined}]
             center = position * len(records) // len(self.items)
             stop = min(len(records), center + NEIGHBORS_MAX + 1)
             for other in range(max(0, center - NEIGHBORS_MAX), stop):
                 is_safe = is_same_list and _is_safe_to_reword(item, records[other])
-                percent = compute_jaccard_percent(own, trigrams[other])
+                percent = max(compute_jaccard_percent(form, trigrams[other]) for form in forms)
                 if percent >= (REWORDED_PERCENT_MIN if is_safe else CERTAIN_PERCENT_MIN):
                     pairs.append((-percent, index, other))
         for _, index, other in sorted(pairs):

@@ -31,11 +31,13 @@ from waggle.taskfile.document import (
 )
 from waggle.taskfile.formats.detect import is_markdown
 from waggle.taskfile.formats.model import UnimportedPart
+from waggle.taskfile.history import list_whole_titles
 from waggle.taskfile.import_keys import find_replacement_tasks
 from waggle.taskfile.line import LineError, QueueLine, parse_line
 from waggle.taskfile.markdown import normalize_markdown
 from waggle.taskfile.rows import build_content_and_snapshot, build_task_row, get_task_number
 from waggle.taskfile.snapshot import QueueSnapshot, RenderedLine, load_snapshot, save_snapshot
+from waggle.taskfile.titles import CONTINUATION_LINE
 from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
 
@@ -68,7 +70,11 @@ def parse_queue_file(space: LocalSpace, path: str, text: str) -> QueueFile | Non
         return None
     snapshot = load_snapshot(space.store_dir, space.name, rendered.digest)
     bullets = _BULLETS_MARKER in text if snapshot is None else snapshot.bullets
-    parsed = parse_document(text, bullets=bullets)
+    titles: set[str] = set()
+    if CONTINUATION_LINE.search(text):
+        rows = snapshot.rows if snapshot else ()
+        titles = list_whole_titles(space) | {row.line.title for row in rows}
+    parsed = parse_document(text, bullets=bullets, titles=titles)
     if snapshot is None:
         snapshot = _reconstruct_snapshot(space, path, parsed, edited=rendered.is_edited)
     key = f"{rendered.digest} {rendered.state or snapshot.state}"

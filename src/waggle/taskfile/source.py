@@ -36,7 +36,9 @@ class Source(Struct, frozen=True, kw_only=True):
             self.path, self.text
         )
 
-    def read_tasks(self, tag: str | None, known_titles: Collection[str]) -> ParsedTaskList:
+    def read_tasks(
+        self, tag: str | None, known_titles: Collection[str], all_titles: Collection[str] = ()
+    ) -> ParsedTaskList:
         """Parse the tasks; see `read_task_list`."""
         if self.files is not None:
             if not any(map(backlog.is_backlog_task, self.files.values())):
@@ -45,7 +47,11 @@ class Source(Struct, frozen=True, kw_only=True):
                 )
             return backlog.read_backlog(self.files)
         result = detect.read_task_list(
-            self.path, _normalize_text(self.text), tag=tag, known_titles=known_titles
+            self.path,
+            _normalize_text(self.text),
+            tag=tag,
+            known_titles=known_titles,
+            all_titles=all_titles,
         )
         if self.encoding == WINDOWS_ENCODING:
             result.notes.append(f"the file is not UTF-8, so it was read as {WINDOWS_ENCODING}")

@@ -45,11 +45,17 @@ def is_markdown(name: str, text: str) -> bool:
 
 
 def read_task_list(
-    name: str, text: str, *, tag: str | None = None, known_titles: Collection[str] = ()
+    name: str,
+    text: str,
+    *,
+    tag: str | None = None,
+    known_titles: Collection[str] = (),
+    all_titles: Collection[str] = (),
 ) -> ParsedTaskList:
     """Read the file `name`, whose `text` has Unix line ends; raise `invalid` or `limit`.
 
     `tag` selects a Task Master tag. `known_titles` are the tasks of earlier imports of the file.
+    An item that has one of `all_titles` keeps it, however its lines are broken.
     """
     suffix = _get_suffix(name)
     if not text or text.isspace():
@@ -57,7 +63,7 @@ def read_task_list(
     if suffix in _UNSUPPORTED_SUFFIXES:
         raise build_format_error(f"waggle does not read {suffix} files")
     if is_markdown(name, text):
-        return _read_markdown(name, text, known_titles)
+        return _read_markdown(name, text, known_titles, all_titles)
     if suffix in _JSON_SUFFIXES or _JSON_START.match(text):
         return _read_json(text, tag)
     header = tracker_csv.find_header(text)
@@ -81,10 +87,12 @@ def _describe_first_line(text: str) -> str:
     return f"line {number} is {excerpt!r}"
 
 
-def _read_markdown(name: str, text: str, known_titles: Collection[str]) -> ParsedTaskList:
+def _read_markdown(
+    name: str, text: str, known_titles: Collection[str], all_titles: Collection[str]
+) -> ParsedTaskList:
     if backlog.is_backlog_task(text):
         return backlog.read_backlog({name: text})
-    document = parse_document(text)
+    document = parse_document(text, titles=all_titles)
     sections = heading_plan.list_sections(document.lines, document.blocks)
     result = _read_plan(name, document, sections) or _read_list(text, document, known_titles)
     heading_plan.mark_sections(result.tasks, sections)
