@@ -100,18 +100,18 @@ from waggle.commands.results.answer_decisions import AnswerConsequences
 from waggle.commands.results.apply import AppliedShape, Difference
 from waggle.commands.results.approve import Approvals, Decision, Rejected
 from waggle.commands.results.check import Checked, CheckShape
-from waggle.commands.results.choose import (
-    CheckpointShape,
-    MadeRemark,
-    ReviewCommentShape,
-    Ruled,
-    Shown,
-    ShownRun,
-)
+from waggle.commands.results.choose import Ruled
 from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, PlaceShape
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked, QuestionShape, SideShape
 from waggle.commands.results.review_diff import ReviewDiff
+from waggle.commands.results.show import (
+    CheckpointShape,
+    MadeRemark,
+    ReviewCommentShape,
+    Shown,
+    ShownRun,
+)
 from waggle.commands.results.try_candidates import Tried
 from waggle.commands.results.vote import Voted
 from waggle.commands.shared_files.share import (

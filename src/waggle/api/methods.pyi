@@ -58,10 +58,11 @@ from waggle.commands.race.transcript import Transcript
 from waggle.commands.results.apply import AppliedShape, Difference
 from waggle.commands.results.approve import Approvals, Rejected
 from waggle.commands.results.check import Checked
-from waggle.commands.results.choose import Ruled, Shown
+from waggle.commands.results.choose import Ruled
 from waggle.commands.results.output import Choice
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked
+from waggle.commands.results.show import Shown
 from waggle.commands.results.try_candidates import Tried
 from waggle.commands.results.vote import Voted
 from waggle.commands.shared_files.share import RestoredFile, SaveList, SharedItems, SharedList

@@ -12,6 +12,8 @@
   answer_status    which tasks are answered or on hold
   answer_text      their result type, and its text
   verdict_text     formats verdicts and questions as text
+  briefing_lines   formats an author's report and a review
+  change_rows      the list of changes, the riskiest first
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request
   allow_list       the network allow-list that applies to a command

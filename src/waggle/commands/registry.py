@@ -26,7 +26,7 @@ OPERATIONS = {
     "fact retract": "commands.facts.facts:fact_retract",
     "fact import": "commands.facts.import_export:fact_import",
     "fact export": "commands.facts.import_export:fact_export",
-    "show": "commands.results.choose:show",
+    "show": "commands.results.show:show",
     "publish": "commands.results.publish:publish",
     "vote": "commands.results.vote:vote",
     "check": "commands.results.check:check",

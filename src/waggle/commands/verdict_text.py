@@ -7,16 +7,24 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.commands.briefing_lines import quote_text
 from waggle.ranking import finding_text
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import (
     NAMES_MAX,
     NO_PROOF_REASON,
+    OPENED_BY_TASK,
     Verdict,
     format_verdict_label,
     iter_evidence_lines,
 )
-from waggle.utils.text import format_test_names, quote_untrusted, sanitize_line, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_test_names,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
 
 NAMES_SHOWN = 3
 """Summaries name this many tests of each kind; `waggle show` names all of them."""
@@ -31,7 +39,20 @@ _CAVEATS = {
 
 
 def format_label(verdict: Verdict | None, *, accepted: bool = False) -> str:
-    """Return the label of `verdict`. `accepted` means that its candidate is no longer in review.
+    """Return the label of `verdict`, and who approved it if it needed that; see `get_label_key`."""
+    label = get_label_key(verdict, accepted=accepted)
+    if verdict is None:
+        return label
+    if verdict.kind == "needs_review" and verdict.approved_by:
+        approver = OPENED_BY_TASK if verdict.approved_by == OPENED_BY_TASK else "an agent"
+        return f"{label} by {approver}"
+    if accepted and not verdict.is_accepted:
+        return f"{label} by a person"
+    return label
+
+
+def get_label_key(verdict: Verdict | None, *, accepted: bool = False) -> str:
+    """Return the label of `verdict` in JSON. `accepted` means that it is no longer in review.
 
     A verdict never changes, so an approved candidate would otherwise ask for review forever.
     """
@@ -91,13 +112,23 @@ def format_evidence(
 
 def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:
     """Count accepted candidates by verdict label, starting with the strongest."""
-    counts = Counter(format_label(verdict, accepted=True) for verdict in verdicts)
+    counts = Counter(get_label_key(verdict, accepted=True) for verdict in verdicts)
     return {label: counts[label] for label in (*_LABEL_ORDER, *counts) if counts[label]}
 
 
 def format_counts(counts: Mapping[str, int]) -> str:
     """Return `counts` as in `3 verified, 1 unverified`."""
     return ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items())
+
+
+def format_label_counts(verdicts: Iterable[Verdict | None]) -> str:
+    """Count accepted candidates by their labels, and say what it means that some are unproven."""
+    listed = list(verdicts)
+    order = list(count_labels(listed))
+    listed.sort(key=lambda verdict: order.index(get_label_key(verdict, accepted=True)))
+    counts = format_counts(Counter(format_label(verdict, accepted=True) for verdict in listed))
+    unproven = sum(bool(format_unverified_warning(verdict)) for verdict in listed)
+    return f"{counts}; no test proves {format_count(unproven, 'change')}" if unproven else counts
 
 
 def format_already_failing(tests: Sequence[str], target: str) -> str:
@@ -135,8 +166,15 @@ def format_finding(
         yield sanitize_line(finding.line, len(finding.line))
     if agreement := finding_text.format_agreement(finding):
         yield agreement
-    if finding.review_reason:
-        yield f"the reviewer's reason: {quote_untrusted(finding.review_reason, REVIEW_BYTES_SHOWN)}"
+    if finding.question:
+        yield "the reviewer's question for you:"
+        yield from quote_text(finding.question)
+    if finding.defect:
+        yield "the defect that the reviewer saw:"
+        yield from quote_text(finding.defect, brief=brief)
+    if reason := finding.review_reason:
+        bytes_max = REVIEW_BYTES_SHOWN if brief else len(reason.encode())
+        yield f"the reviewer's reason: {quote_untrusted(reason, bytes_max)}"
     for failures in finding_text.group_failures_by_candidate(finding):
         shown = failures[:1] if brief else failures
         more = f" and {len(failures) - 1} more" if len(shown) < len(failures) else ""

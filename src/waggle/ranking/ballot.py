@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, comparisons, rulings, tiebreak, votes
+from waggle.ranking.briefings import Briefing, read_briefings
 from waggle.ranking.candidates import ProposedCandidate, get_unverified_writer_family
 from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
 from waggle.ranking.comparisons import ComparisonSide
@@ -114,6 +115,7 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     """Its side of each comparison with another candidate, by trusted devices."""
     is_outdated: bool = False
     """Whether the task's text has changed since it was made, and the task has not landed."""
+    briefing: Briefing = Briefing()
 
     @property
     def family(self) -> str:
@@ -235,6 +237,7 @@ def _read_candidates(
     entries, rejections = [], rulings.get_rejections(db, task)
     ids = [row.fields[0] for row in rows]
     verdicts = read_verdicts(db, ids, trusted_replicas)
+    briefings = read_briefings(db, ids, trusted_replicas)
     sides = comparisons.split_into_sides(
         comparisons.read_comparisons(db, ids, trusted_replicas).values()
     )
@@ -261,6 +264,7 @@ def _read_candidates(
                 rejected=rejection.reason if rejection else None,
                 local_replica=local_replica,
                 verdict=verdicts.get(item.id),
+                briefing=briefings[item.id],
                 comparisons=tuple(sides.get(item.id, ())),
             )
         )

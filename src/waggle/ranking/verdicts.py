@@ -14,11 +14,13 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta
 
-from waggle.log.entry import Body, Entry, Id
+from waggle.log.entry import Body, Count, Entry, Id
 from waggle.utils.model import Model
 from waggle.utils.text import format_test_names
 from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
+OPENED_BY_TASK = "--work"
+"""In place of a reviewer's name: the task allows the candidate's edits to tests."""
 NO_PROOF_REASON = "no test fails without this change"
 NAMES_MAX = 20
 """A verdict lists at most this many tests, files or packages of each kind."""
@@ -81,6 +83,16 @@ class Verdict(Model, frozen=True, kw_only=True):
 
     They could not check the change, so it waits for a person unless `known_failures` lists them.
     """
+    extended_tests: Names = ()
+    """Those of `edited_tests` that only gained tests."""
+    tests_ran: Count = 0
+    """How many tests ran on the candidate; 0 if that was not recorded."""
+    tests_failed: Count = 0
+
+    @property
+    def rewritten_tests(self) -> tuple[str, ...]:
+        """The existing test files in which the candidate does more than add tests."""
+        return tuple(path for path in self.edited_tests if path not in self.extended_tests)
 
     @property
     def is_accepted(self) -> bool:
@@ -121,16 +133,30 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
         ("failing tests", verdict.failing_tests),
         ("already failing", verdict.already_failing),
         ("flaky tests", verdict.flaky_tests),
-        ("edited test files", verdict.edited_tests),
-        ("added packages", verdict.added_packages),
-        ("stray files", verdict.stray_files),
+        ("edited test files", verdict.rewritten_tests),
+        ("added tests to", verdict.extended_tests),
     )
     yield from (
         f"{title}: {_format_stored_names(names, names_max)}" for title, names in groups if names
     )
-    yield from (f"caveat: {caveat}" for caveat in verdict.caveats[:names_max])
+    yield from iter_warning_lines(verdict, names_max)
     if verdict.approved_by:
-        yield f"approved by: {verdict.approved_by}"
+        yield format_approval(verdict)
+
+
+def iter_warning_lines(verdict: Verdict, names_max: int) -> Iterator[str]:
+    """Yield the part of the evidence that even a list of changes must show."""
+    if verdict.added_packages:
+        yield f"added packages: {_format_stored_names(verdict.added_packages, names_max)}"
+    if verdict.stray_files:
+        yield f"stray files: {_format_stored_names(verdict.stray_files, names_max)}"
+    yield from (f"caveat: {caveat}" for caveat in verdict.caveats[:names_max])
+
+
+def format_approval(verdict: Verdict) -> str:
+    """Return the line of evidence that names the agent or the option that approved a candidate."""
+    kind = "an option of the task" if verdict.approved_by == OPENED_BY_TASK else "an agent"
+    return f"approved by: {verdict.approved_by} ({kind})"
 
 
 def _format_stored_names(names: tuple[str, ...], names_max: int) -> str:

@@ -81,14 +81,38 @@ def truncate_text(text: str, max_chars: int) -> str:
     return f"{text[:max_chars]}… ({excess} more characters)" if excess > 0 else text
 
 
+def truncate_at_word(text: str, chars_max: int) -> str:
+    """Return at most `chars_max` characters of `text`. A cut follows a whole word if it can."""
+    if len(text) <= chars_max:
+        return text
+    whole_words = re.match(r"(?s)(.*\S)\s", text[:chars_max])
+    if whole_words and whole_words.end() > chars_max // 2:
+        return whole_words[1] + ELLIPSIS
+    return text[: chars_max - 1] + ELLIPSIS
+
+
 def format_test_name(name: str) -> str:
     """Return a stored test name for display, without the directory `.` of Go's root package."""
     return name.removeprefix(".::")
 
 
+def shorten_test_name(name: str, chars_max: int) -> str:
+    """Return a stored test name for display. A long one loses whole parts of its start."""
+    name = sanitize_line(format_test_name(name), len(name))
+    if len(name) <= chars_max:
+        return name
+    end = name[-chars_max:]
+    for separator in (r":+|[./]| > ", r"[\s_-]+|[a-z0-9](?=[A-Z])"):
+        boundary = re.search(separator, end)
+        if boundary and boundary.end() <= chars_max // 2:
+            return ELLIPSIS + end[boundary.end() :]
+    return ELLIPSIS + end[1:]
+
+
 def format_test_names(names: Collection[str], max_items: int, max_chars: int = 200) -> str:
     """Join the first `max_items` stored test names for display, and say how many more there are."""
-    return format_truncated_list([*map(format_test_name, names)], max_items, max_chars)
+    shortened = [shorten_test_name(name, max_chars) for name in names]
+    return format_truncated_list(shortened, max_items, max_chars)
 
 
 def format_count(count: int, noun: str) -> str:
@@ -106,10 +130,8 @@ def quote_untrusted(text: str, max_bytes: int) -> str:
     sanitized = " ".join(sanitize_line(text, len(text)).split()).replace('"', "'")
     encoded = sanitized.encode()
     if len(encoded) > max_bytes:
-        sanitized = (
-            encoded[: max_bytes - len(ELLIPSIS.encode())].decode(errors="ignore").rstrip()
-            + ELLIPSIS
-        )
+        fitting = encoded[: max_bytes - len(ELLIPSIS.encode())].decode(errors="ignore")
+        sanitized = truncate_at_word(sanitized, len(fitting) + len(ELLIPSIS))
     return f'"{sanitized}"'
 
 

@@ -13,7 +13,7 @@ from msgspec import Struct
 from waggle import system
 from waggle.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.commands.context import Context
-from waggle.commands.results import choose, lookup
+from waggle.commands.results import lookup, show
 from waggle.commands.results.apply import resolve_candidate_revision
 from waggle.commands.results.review_diff import list_review_diffs
 from waggle.commands.status.attention import Need
@@ -566,10 +566,10 @@ def _build_details_page(context: Context, task: Task, question: str) -> PageView
             agent=item["agent"],
             status=item["status"],
             duration_ms=item["duration_ms"],
-            note=choose.format_run_note(item),
+            note=show.format_run_note(item),
             output=read_last_lines(item["log"], OUTPUT_LINES_MAX) if item["log"] else "",
         )
-        for item in choose.show(context, task.id).runs
+        for item in show.show(context, task.id).runs
     ]
     details = task_show(context, task.id)
     dependencies = list_tasks_by_id(

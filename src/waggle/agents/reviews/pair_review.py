@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
+from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import query_agent
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -30,7 +31,6 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.utils.text import sanitize_line
-from waggle.worktree.diff import build_patch
 
 PAIRS_MAX = 4
 """The most pairs that one call reviews, which is enough for a tie of five. Each takes 2 queries."""
@@ -178,10 +178,11 @@ def _format_changes(repository: Repository, pair: Pair) -> str:
             facts.append(f"{side.ran} of the other change's tests ran on it")
             facts += [f"it fails {item.test}: {item.assertion}" for item in side.failed]
         listed = "".join(f"- {sanitize_line(fact, 2 * ASSERTION_CHARS_MAX)}\n" for fact in facts)
-        diff = single_review.format_diff_tests_first(
-            build_patch(repository, candidate.base or "", candidate.commit or ""),
+        diff = load_prompt_diff(
+            repository,
+            (candidate.base or "", candidate.commit or ""),
             verdict.edited_tests if verdict else (),
-            single_review.DIFF_CHARS_MAX // 2,
+            DIFF_CHARS_MAX // 2,
         )
         quoted = "".join(f"> {line}\n" for line in diff.splitlines())
         sections.append(f"# Change {number}\n\n{listed}\n{quoted}")

@@ -9,6 +9,12 @@ import msgspec
 
 from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.commands import verdict_text
+from waggle.commands.change_rows import (
+    ChangeRow,
+    build_review_row,
+    format_change_rows,
+    format_readiness,
+)
 from waggle.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
@@ -21,10 +27,11 @@ from waggle.commands.queue_notices import (
     format_other_targets,
 )
 from waggle.log.entry import format_writer
+from waggle.ranking.briefing_text import sort_riskiest_first
 from waggle.ranking.briefings import Briefing
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
-from waggle.ranking.verdicts import Verdict
+from waggle.ranking.verdicts import Verdict, iter_warning_lines
 from waggle.space import LocalSpace
 from waggle.state.runs import filter_unjudged_tasks, list_race_tasks
 from waggle.utils.model import Model
@@ -45,6 +52,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
 SHOWN_MAX = 10
+CHANGES_MAX = 30
 STATES = (
     "failed",
     "needs_input",
@@ -286,27 +294,25 @@ def format_branch_status(branch: BranchShape) -> Iterator[str]:
 
 def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if branch.results or branch.taken_back:
-        verdicts = f" ({verdict_text.format_counts(branch.verdicts)})" if branch.verdicts else ""
-        candidates = format_count(len(branch.results), "candidate")
         name, _ = get_queue_branches(branch.selector)
-        yield f"{candidates} on {name}{verdicts}, {_format_test_state(branch)}"
+        yield f"{_format_headline(branch)} ({name})"
     elif not branch.stuck and not branch.has_only_answers:
         yield f"nothing to land: {branch.onto} is up to date"
-    if branch.already_failing:
-        yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
     # Always list unproven changes, which could otherwise be mistaken for finished features.
-    featured = {task.task for task in _sort_by_risk(branch.results[::-1])[:SHOWN_MAX]}
     shown = [
-        task
-        for task in _sort_by_risk(branch.results)
-        if task.task in featured or verdict_text.format_unverified_warning(task.verdict)
+        ChangeRow(task, _list_warnings_and_links(task))
+        for position, task in enumerate(sort_riskiest_first(branch.results))
+        if position < CHANGES_MAX or verdict_text.format_unverified_warning(task.verdict)
     ]
-    for task in shown:
-        yield _format_candidate(task)
-        yield from _format_finding(task)
-        yield from _format_accepted_verdict(task.verdict)
+    yield from format_change_rows(shown)
     if len(shown) < len(branch.results):
         yield f"  and {len(branch.results) - len(shown)} more: see {_format_json_command(branch)}"
+    if shown:
+        yield f"  {verdict_text.format_label_counts(task.verdict for task in branch.results)}"
+        first = shorten_id(shown[0].change.result or "")
+        yield f"  the full report and the test evidence: `waggle show {first}`"
+    if branch.already_failing:
+        yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
     if branch.taken_back:
         yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
     if branch.stuck:
@@ -317,20 +323,19 @@ def _format_json_command(branch: BranchShape) -> str:
     return f"`waggle next --json{format_onto_option(branch.selector)}`"
 
 
-def _format_test_state(branch: BranchShape) -> str:
-    if branch.tested:
-        return f"tested together: {'no new failures' if branch.already_failing else 'they pass'}"
-    return "tested together: tests fail" if branch.tests_fail else "not tested together yet"
+def _format_headline(branch: BranchShape) -> str:
+    count = len(branch.results) + bool(branch.taken_back)
+    if branch.stuck:
+        return f"{format_count(count, 'change')} cannot land"
+    return format_readiness(count, "land", tested=branch.tested, tests_fail=branch.tests_fail)
 
 
-def _format_candidate(task: QueuedTaskState) -> str:
-    agent = sanitize_line(task.agent or "", 40)
-    links = f"  {format_brief_links(task.forge)}" if task.forge else ""
-    return f"  {shorten_id(task.result or '')}  {sanitize_line(task.title, 60)}  ({agent}){links}"
-
-
-def _sort_by_risk(tasks: Sequence[QueuedTaskState]) -> list[QueuedTaskState]:
-    return sorted(tasks, key=lambda task: task.finding.sort_key)
+def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
+    warnings = iter_warning_lines(task.verdict, verdict_text.NAMES_SHOWN) if task.verdict else ()
+    lines = [sanitize_line(line, len(line)) for line in warnings]
+    if task.forge:
+        lines.append(format_brief_links(task.forge))
+    return lines
 
 
 def _format_finding(task: QueuedTaskState) -> Iterator[str]:
@@ -338,11 +343,6 @@ def _format_finding(task: QueuedTaskState) -> Iterator[str]:
         *verdict_text.format_finding(task.finding, above=task.why),
         *verdict_text.format_choices(task.finding, queued=True),
     ]
-    yield from (f"      {line}" for line in lines)
-
-
-def _format_accepted_verdict(verdict: Verdict | None) -> Iterator[str]:
-    lines = verdict_text.format_verdict_lines(verdict, accepted=True, brief=True)
     yield from (f"      {line}" for line in lines)
 
 
@@ -355,23 +355,18 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         yield f"on {name}: {len(branch.in_review)} in review{held}"
     else:
         yield f"{len(branch.held)} finished and held"
-    for task in _sort_by_risk(branch.in_review):
-        yield _format_candidate(task)
-        yield from verdict_text.format_heading_with_reason("      needs review", task.why)
-        yield from _format_finding(task)
-        if task.verdict and not task.verdict.awaits_review:  # A policy requires it, not the tests.
-            yield from _format_accepted_verdict(task.verdict)
-        else:
-            evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
-            yield from (f"      {line}" for line in evidence)
+    rows = [
+        build_review_row(task, _list_warnings_and_links(task))
+        for task in sort_riskiest_first(branch.in_review)
+    ]
     names = {task.task: shorten_id(task.result or task.task) for task in branch.tasks}
     for task in branch.held:
         behind = format_truncated_list(
             [names.get(other, shorten_id(other)) for other in task.waits_for], 5
         )
         reason = f"held behind {behind}" if behind else f"held: {sanitize_line(task.why)}"
-        yield f"{_format_candidate(task)}  {reason}"
-        yield from _format_accepted_verdict(task.verdict)
+        rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task)]))
+    yield from format_change_rows(rows)
     # One command for all would take a side in each disagreement.
     candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
     if candidates:

@@ -4,7 +4,8 @@ publish         `publish` and `checkpoint`
 check           `check`, which tests a candidate
 try_candidates  `try`, which runs candidates' applications
 vote            `vote`
-choose          `choose`, `ruling` and `show`
+choose          `choose` and `ruling`
+show            `show`
 question        `question`, which breaks a tie
 approve         `approve` and `reject`
 answer_decisions  what they mean for an answer and its dependents

@@ -19,10 +19,12 @@ from waggle.commands.answer_text import (
     format_text,
     format_untrusted_devices,
 )
+from waggle.commands.briefing_lines import format_briefing
 from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_choices, format_finding, format_verdict_lines
 from waggle.errors import WaggleError
 from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.briefings import Briefing
 from waggle.ranking.checks import list_failures
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status, get_rule_label
@@ -35,7 +37,7 @@ from waggle.ranking.rules import (
     format_test_summary,
 )
 from waggle.ranking.track_records import UNTRUSTED_GROUP
-from waggle.ranking.verdicts import Verdict
+from waggle.ranking.verdicts import Verdict, format_approval
 from waggle.sandbox.network.hosts import describe_denied_hosts, filter_valid_entries
 from waggle.state.runs import list_runs
 from waggle.utils.model import Model
@@ -87,6 +89,8 @@ class CandidateShape(Model, frozen=True, kw_only=True):
     """The operator's decision on it."""
     denied_hosts: tuple[str, ...] = ()
     """The hosts that the network allow-list kept its author from reaching."""
+    briefing: Briefing = Briefing()
+    """What its author and its reviewer wrote, in the agents' own words. A blind review omits it."""
 
 
 def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) -> CandidateShape:
@@ -133,6 +137,7 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
         at=format_timestamp(candidate.at),
         verdict=verdict,
         decision=None if blind else find_decision(candidate),
+        briefing=Briefing() if blind else candidate.briefing,
         denied_hosts=() if blind else filter_valid_entries(candidate.denied_hosts),
     )
 
@@ -149,6 +154,12 @@ def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -
     approved = candidate.decision == "approved"
     lines = format_verdict_lines(candidate.verdict, accepted=approved, brief=brief)
     for number, line in enumerate(lines):
+        if (
+            candidate.verdict
+            and candidate.briefing.review
+            and line == format_approval(candidate.verdict)
+        ):
+            continue  # The briefing says so.
         is_overruled = number == 0 and candidate.decision == "rejected"
         yield f"rejected by the operator; it was {line}" if is_overruled else line
 
@@ -288,6 +299,7 @@ def format_ranking(choice: Choice) -> Iterator[str]:
         yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
         text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
         yield from (f"     {line}" for line in text)
+        yield from (f"       {line}" for line in format_briefing(candidate.briefing, brief=True))
         yield from (f"       {line}" for line in format_candidate_verdict(candidate))
         for flag in candidate.flags:
             yield f"       ! {sanitize_line(flag)}"

@@ -1,4 +1,4 @@
-"""The `status` command, which summarizes this replica on one screen of 24 by 80 characters.
+"""The `status` command, which summarizes this replica on one screen of 24 by 100 characters.
 
 It shows what needs the user, what is running and what would land, each with the command that shows
 more. `--verbose` adds where the log's entries are stored.
@@ -56,6 +56,7 @@ from waggle.commands.worker.summary import (
     QueueSummary,
     WaitingTask,
     build_queue_summary,
+    format_landing,
     format_pending_decisions,
     format_questions,
     format_queue_summary,
@@ -84,6 +85,7 @@ from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shor
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.scheduling import leaderboard
 
+LINES = 24
 COLUMNS = 80
 ROWS_MAX = 3
 """How many remotes, and how many ranges of entries, the text output shows."""
@@ -202,6 +204,15 @@ class StatusShape(Model, frozen=True, kw_only=True):
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
+    above = list(_format_decisions_and_runs(result))
+    below = list(_format_counts_and_sync(result))
+    yield from above
+    if result.work:
+        yield from format_landing(result.work, LINES - len(above) - len(below))
+    yield from below
+
+
+def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
@@ -214,6 +225,9 @@ def _format_status(result: StatusShape) -> Iterator[str]:
     yield from _format_running(result.running)
     yield from format_assignments(result.assignments)
     yield from format_linked_tasks(result.forge)
+
+
+def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     if result.work:
         yield from format_queue_summary(result.work)
     yield from format_other_targets(result.other_targets)

@@ -8,11 +8,19 @@ from __future__ import annotations
 import sqlite3
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 
 import msgspec
 
 from waggle.commands import verdict_text
 from waggle.commands.answer_status import update_cached_tasks
+from waggle.commands.briefing_lines import get_output_columns
+from waggle.commands.change_rows import (
+    ChangeRow,
+    build_review_row,
+    format_change_rows,
+    format_readiness,
+)
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
 from waggle.log.entry import DEVICE_CHARS, format_writer
@@ -41,8 +49,9 @@ from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 DAY_MS = 24 * 3600 * 1000
 ROWS_MAX = 3
 REVIEWS_MAX = 5
-UNPROVEN_MAX = 10
-FLAKY_MAX = 10
+CHANGES_MAX = 10
+TESTS_MAX = 10
+TEST_CHARS_MAX = 50
 TITLE_CHARS_MAX = 60
 
 
@@ -297,8 +306,7 @@ def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
 
 
 def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
-    """Yield what would land, the number of tasks in each state, and the paused agents."""
-    yield from _format_landing(summary)
+    """Yield the number of tasks in each state, and the paused agents."""
     for task in summary.attempting[:ROWS_MAX]:
         yield _format_heading("attempts", task)
         yield f"  {sanitize_line(task.why, 1000)}"
@@ -348,13 +356,15 @@ def _format_finding(task: WaitingTask) -> Iterator[str]:
 
 
 def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
-    for task in reviews[:REVIEWS_MAX]:
-        yield _format_heading("review", task)
-        yield from verdict_text.format_heading_with_reason("  needs review", task.why)
-        evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
-        yield from _format_finding(task)
-        yield from (f"  {line}" for line in evidence)
-        yield from (f"  {line}" for line in verdict_text.format_choices(task.finding, queued=True))
+    if reviews:
+        yield f"review   {format_count(len(reviews), 'change')} for you to approve or reject"
+    rows = [
+        build_review_row(
+            task, [f"blocks {format_count(task.holds_up, 'task')}"] if task.holds_up else []
+        )
+        for task in reviews[:REVIEWS_MAX]
+    ]
+    yield from format_change_rows(rows)
     # One command for all would take a side in each disagreement.
     candidates = [task.result or "" for task in reviews if not list_choices(task.finding)]
     if len(reviews) > REVIEWS_MAX:
@@ -365,58 +375,56 @@ def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 
 
-def _format_landing(summary: QueueSummary) -> Iterator[str]:
+def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
+    """Yield what would land, shortening the agents' words to stay within `lines_max` lines."""
+    headlines = list(_format_headlines(summary))
+    footer = list(_format_landing_footer(summary))
+    rows = [ChangeRow(task) for task in sort_riskiest_first(summary.results)[:CHANGES_MAX]]
+    yield from headlines
+    yield from format_change_rows(rows, lines_max - len(headlines) - len(footer))
+    yield from footer
+
+
+def _format_headlines(summary: QueueSummary) -> Iterator[str]:
     if summary.stuck:
         yield f"nothing can land: {summary.stuck}"
-    else:
-        tested = "tested together" if summary.tested else "not tested together yet"
-        if local_count := summary.to_land - summary.via_pull_requests:
-            commits = format_count(local_count, "commit")
-            yield f"to land  {commits}, {tested}: `waggle next`, `waggle land`"
-        if summary.via_pull_requests:
-            commits = format_count(summary.via_pull_requests, "commit")
-            yield f"to merge {commits} through pull requests, {tested}: `waggle next`"
+        return
+    describe = partial(format_readiness, tested=summary.tested, tests_fail=summary.tests_fail)
+    if local_count := summary.to_land - summary.via_pull_requests:
+        next_step = "" if summary.tests_fail else ": `waggle show ID`, `waggle land`"
+        yield describe(local_count, "land") + next_step
+    if summary.via_pull_requests:
+        yield describe(summary.via_pull_requests, "merge through pull requests")
+
+
+def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
+    if len(summary.results) > CHANGES_MAX:
+        yield f"  … {len(summary.results) - CHANGES_MAX} more: `waggle next`"
+    if summary.to_land > len(summary.results):
+        yield "  one change reverts work that has landed: `waggle next`"
+    if summary.results:
+        yield f"  {verdict_text.format_label_counts(task.verdict for task in summary.results)}"
     devices = ["this device"] if summary.tested_here else []
     devices += [f"device {device[:DEVICE_CHARS]}" for device in summary.tested_by]
     if devices:
         caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
         yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"
-    if summary.verdicts:
-        yield f"  {verdict_text.format_counts(summary.verdicts)}"
-    yield from _format_compared_candidates(summary.results)
-    yield from _format_unverified_candidates(summary.results)
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
         yield f"  added packages: {format_truncated_list(packages, 10)}"
     if strays := sorted({path for verdict in verdicts for path in verdict.stray_files}):
         yield f"  stray files: {format_truncated_list(strays, 10)}"
     if summary.already_failing:
-        yield (
-            f"tests    {verdict_text.format_already_failing(summary.already_failing, summary.onto)}"
-        )
+        label = f"tests    already failing on {sanitize_line(summary.onto)}: "
+        yield _fill_line_with_tests(label, summary.already_failing)
     if summary.flaky_tests:
-        yield f"flaky    {format_test_names(summary.flaky_tests, FLAKY_MAX)}"
+        yield _fill_line_with_tests("flaky    ", summary.flaky_tests)
 
 
-def _format_compared_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
-    """Yield the candidates that would land and had rivals, the riskiest first."""
-    compared = [task for task in tasks_to_land if task.finding.line or task.finding.level]
-    for task in sorted(compared, key=lambda task: task.finding.sort_key)[:ROWS_MAX]:
-        yield f"  {_format_id_and_title(task)}"
-        yield from (f"  {line}" for line in _format_finding(task))
-    if len(compared) > ROWS_MAX:
-        yield f"  … {len(compared) - ROWS_MAX} more with several candidates: `waggle next`"
-
-
-def _format_unverified_candidates(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
-    """Yield the candidates that would land although no test proves them."""
-    unproven: dict[tuple[str, str], list[WaitingTask]] = {}
-    for task in tasks_to_land:
-        if caveat := verdict_text.format_unverified_warning(task.verdict):
-            unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
-    for (label, caveat), tasks in unproven.items():
-        yield f"  {label}: {caveat}"
-        for task in tasks[:UNPROVEN_MAX]:
-            yield f"    {_format_id_and_title(task)}"
-        if len(tasks) > UNPROVEN_MAX:
-            yield f"    … {len(tasks) - UNPROVEN_MAX} more: `waggle next`"
+def _fill_line_with_tests(label: str, tests: Sequence[str]) -> str:
+    """Return `label` and as many of `tests` as fit on the line; `--json` has all of them."""
+    for count in range(TESTS_MAX, 0, -1):
+        line = label + format_test_names(tests, count, TEST_CHARS_MAX)
+        if len(line) <= get_output_columns():
+            break
+    return line

@@ -8,6 +8,7 @@ file_tree            the files of a commit, read on demand
 commit_files         reads the files of a commit without checking it out
 file_edits           the files that a commit changes, with their contents
 stray_files          finds the backups, scratch scripts and logs in a change
+generated_files      finds the files in a change that a program wrote
 command_trace        narrows the scripts and targets to those that are really reached
 summary              summarizes what a candidate changes
 mixed_trees          combines the work of one commit with the test harness of another

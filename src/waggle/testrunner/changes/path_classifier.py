@@ -47,7 +47,7 @@ _DOCS = re.compile(r"(?:^|/)(?:docs?|documentation|examples?|man|site|website)/"
 _TEST_DATA = re.compile(
     r"(?:^|/)(?:test[-_]?data|data|_*fixtures?_*|golden|expected|_*snapshots_*|cases|resources|ui)/"
 )
-_LOCK_FILES = frozenset(name for ecosystem in ECOSYSTEMS for name in ecosystem.lock_files)
+LOCK_FILES = frozenset(name for ecosystem in ECOSYSTEMS for name in ecosystem.lock_files)
 MANIFEST_BYTES_MAX = 256 * 1024
 """Larger manifests are not parsed."""
 _MANIFESTS = [
@@ -146,7 +146,7 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
     def is_source(self, path: str) -> bool:
         """Return whether `path` is anything other than a test, documentation or a lock file."""
         kind = self.classify_path(path)
-        if kind == "test" or posixpath.basename(path).lower() in _LOCK_FILES:
+        if kind == "test" or posixpath.basename(path).lower() in LOCK_FILES:
             return False
         return kind != "work" or not is_prose(path, self.source_dirs)
 
@@ -156,7 +156,7 @@ class PathClassifier(BaseTree, frozen=True, kw_only=True):
         if (
             suffix in SOURCE_SUFFIXES
             or suffix in _PROSE_SUFFIXES
-            or name in _LOCK_FILES
+            or name in LOCK_FILES
             or PROSE_FILE_NAME.fullmatch(name)
         ):
             return True

@@ -5,8 +5,10 @@ Pure: file contents come from the two `FileTree` arguments.
 
 from __future__ import annotations
 
+import difflib
 import functools
 import posixpath
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
@@ -29,6 +31,7 @@ from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
 from waggle.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.worktree.commits import to_display_path
 
+_IMPORT = re.compile(rb"(?m)^(?:import|from|use) [^\n;({]*(?:[({][^(){}]*[)}][^\n;]*)?;?")
 Content = TreeEntry | bytes | None
 """What a tree has at a path: an existing blob, new content, or nothing."""
 
@@ -44,6 +47,8 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """The tests and test data within `harness`, including source whose inline tests changed."""
     edited_tests: tuple[str, ...] = ()
     """Existing test files that are edited or deleted, but not those that only moved."""
+    extended_tests: tuple[str, ...] = ()
+    """Those of them that only gained tests. This changes their description, but no verdict."""
     edited_cases: Mapping[str, tuple[str, ...]] = {}
     """For each of those files that declares tests, the names of the tests that lose a line."""
     opened_tests: tuple[str, ...] = ()
@@ -112,6 +117,7 @@ class TreeChange:
             harness=_to_display_paths(select_paths("is_harness")),
             test_files=_to_display_paths(tests),
             edited_tests=_to_display_paths(edited),
+            extended_tests=_to_display_paths([*filter(self._only_gains_tests, edited)]),
             edited_cases={
                 to_display_path(path): names
                 for path in edited
@@ -336,6 +342,26 @@ class TreeChange:
             for name, body in tests
             if any(b"".join(line.split()) not in remaining for line in body.splitlines())
         )
+
+    def _only_gains_tests(self, path: str) -> bool:
+        """Return whether each edit of `path` inserts a new test, or is about imports."""
+        old, new = (self._read_test_source(tree, path) for tree in (self._before, self._after))
+        added = dict(split_into_tests(path, new)).keys() - dict(split_into_tests(path, old))
+        if not added:
+            return False
+        old_lines, new_lines = (
+            [line for line in _IMPORT.sub(b"", text).splitlines() if line.strip()]
+            for text in (old, new)
+        )
+        edits = difflib.SequenceMatcher(None, old_lines, new_lines).get_opcodes()
+        for kind, _, _, start, end in edits:
+            lines = b"\n".join(new_lines[start:end])
+            adds_test = kind == "insert" and any(name.encode() in lines for name in added)
+            if kind != "equal" and not adds_test:
+                return False
+        # An import may gain names, but one that loses a name makes the tests use other code.
+        old_imports, new_imports = (b" ".join(_IMPORT.findall(text)) for text in (old, new))
+        return {*re.findall(rb"\w+", old_imports)} <= {*re.findall(rb"\w+", new_imports)}
 
     def _read_test_source(self, tree: FileTree, path: str) -> bytes:
         content = tree.read_bytes(path)

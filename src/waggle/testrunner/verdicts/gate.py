@@ -165,6 +165,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         commands=keep_safe(verdict.commands),
         skipped_commands=keep_safe(verdict.skipped_commands),
         edited_tests=keep_safe(verdict.edited_tests),
+        extended_tests=keep_safe(verdict.extended_tests),
         added_packages=keep_safe(verdict.added_packages),
         stray_files=keep_safe(verdict.stray_files),
     )

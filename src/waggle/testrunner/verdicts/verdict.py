@@ -17,6 +17,7 @@ from waggle.ranking.verdicts import (
     NAME_CHARS_MAX,
     NAMES_MAX,
     NO_PROOF_REASON,
+    OPENED_BY_TASK,
     REASON_CHARS_MAX,
     Verdict,
     VerdictKind,
@@ -40,7 +41,7 @@ from waggle.testrunner.suites.suite_run import (
     format_command_as_test_name,
 )
 from waggle.testrunner.verdicts.unrun_tests import list_unrun_edits
-from waggle.utils.text import format_count, format_test_names
+from waggle.utils.text import format_count, format_test_names, truncate_at_word
 from waggle.worktree.commits import format_paths, to_display_path
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
@@ -54,7 +55,6 @@ target_base    the target branch as it is
 target_start   the start commit's code with the target branch's tests
 probe          the start commit's code with the candidate's tests
 """
-OPENED_BY_TASK = "--work"
 NAMES_IN_REASON = 3
 
 
@@ -485,6 +485,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     verdict = replace(
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
+        extended_tests=_limit_names(change.extended_tests),
         added_packages=_limit_names(evidence.added_packages, sort=False),
         skipped_commands=_limit_names(evidence.skipped_commands, sort=False),
         stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
@@ -503,6 +504,8 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         already_failing=_limit_names(already_failing),
         unexcused_failures=_list_unexcused_failures(evidence, base, own),
         commands=_limit_names(own.commands, sort=False),
+        tests_ran=own.count_tests(),
+        tests_failed=len(own.failing),
         test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
         approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
     )
@@ -516,7 +519,7 @@ def _list_unexcused_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) 
 
 
 def _make_verdict(kind: VerdictKind, reason: str) -> Verdict:
-    return Verdict(kind=kind, reason=reason[:REASON_CHARS_MAX])
+    return Verdict(kind=kind, reason=truncate_at_word(reason, REASON_CHARS_MAX))
 
 
 def _limit_names(names: Iterable[str], *, sort: bool = True) -> tuple[str, ...]:

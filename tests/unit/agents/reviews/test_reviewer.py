@@ -9,10 +9,9 @@ import pytest
 from tests.conftest import git
 
 from waggle.agents.reviews.instruction_files import list_changed_instructions
+from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, format_diff_tests_first
 from waggle.agents.reviews.reviewer import (
-    DIFF_CHARS_MAX,
     choose_reviewer,
-    format_diff_tests_first,
     load_task_text,
     parse_rejection_and_reason,
 )
