@@ -22,6 +22,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.utils.text import format_count, sanitize_line, shorten_id, truncate_at_word
 
 TITLE_CHARS_MIN = 20
+MARGIN_COLUMNS_MIN = 4
 _NOTE_LINES_MAX = {"Question": 6, "Check": 6, "Reviewer": 3, "Follow-up": 2, "Author": 2}
 """How many lines each kind of note may take, in the order in which they get spare lines."""
 _URGENT_NOTES = frozenset({"Question", "Check", "Reviewer"})
@@ -83,7 +84,7 @@ def format_change_rows(rows: Sequence[ChangeRow], lines_max: int | None = None) 
     if not rows:
         return
     grades = _format_grades(rows)
-    margin = " " * len(grades[0])
+    margin = " " * max(len(grades[0]), MARGIN_COLUMNS_MIN)
     columns = get_output_columns() - len(margin)
     sizes = [format_line_counts(row.change.briefing) for row in rows]
     size_width = max(map(len, sizes))

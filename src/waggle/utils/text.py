@@ -23,6 +23,8 @@ _JOINER_PATTERN = (
 )
 """Matches single joiners within some scripts and within emoji, which cannot hide anything."""
 ELLIPSIS = "…"
+WORD_CHARS_MAX = 40
+"""A longer run of characters is cut anywhere. Some scripts do not separate their words."""
 WITHHELD_TEXT = "(withheld: it looks like it contains a secret)"
 
 
@@ -86,7 +88,7 @@ def truncate_at_word(text: str, chars_max: int) -> str:
     if len(text) <= chars_max:
         return text
     whole_words = re.match(r"(?s)(.*\S)\s", text[:chars_max])
-    if whole_words and whole_words.end() > chars_max // 2:
+    if whole_words and chars_max - whole_words.end() <= WORD_CHARS_MAX:
         return whole_words[1] + ELLIPSIS
     return text[: chars_max - 1] + ELLIPSIS
 

@@ -319,3 +319,19 @@ def test_new_exports_get_placeholders() -> None:
 def test_only_tests_that_lose_a_line_are_edited(old: str, new: str, cases: tuple[str, ...]) -> None:
     edits = {"tests/test_app.py": TEST.replace(old, new) + "def test_g(): assert 1\n"}
     assert summarize_edits(edits).edited_cases == {"tests/test_app.py": cases}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "only_gains"),
+    [
+        ("", "", True),
+        ("import app", "from os import (\n    path,\n)\nimport app, re", True),
+        ("import app", "import fake", False),
+        ("import app", "import app; app.f = int", False),
+        ("def test_f", "@skip\ndef test_f", False),
+        ("== 1", "== 2", False),
+    ],
+)
+def test_a_file_is_extended_only_if_all_that_it_gains_is_tests(old, new, only_gains) -> None:
+    edits = {"tests/test_app.py": TEST.replace(old, new) + "\n@mark\ndef test_g(): assert 1\n"}
+    assert bool(summarize_edits(edits).extended_tests) == only_gains

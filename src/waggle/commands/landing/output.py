@@ -333,6 +333,9 @@ def _format_headline(branch: BranchShape) -> str:
 def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
     warnings = iter_warning_lines(task.verdict, verdict_text.NAMES_SHOWN) if task.verdict else ()
     lines = [sanitize_line(line, len(line)) for line in warnings]
+    unproven = verdict_text.format_unverified_warning(task.verdict)
+    if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
+        lines.append(reason)  # It names test files that did not run.
     if task.forge:
         lines.append(format_brief_links(task.forge))
     return lines

@@ -9,11 +9,16 @@ import pytest
 from tests.conftest import git
 
 from waggle.agents.reviews.instruction_files import list_changed_instructions
-from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, format_diff_tests_first
+from waggle.agents.reviews.prompt_diff import (
+    DIFF_CHARS_MAX,
+    format_diff_tests_first,
+    load_prompt_diff,
+)
 from waggle.agents.reviews.reviewer import (
     choose_reviewer,
     load_task_text,
     parse_rejection_and_reason,
+    parse_review,
 )
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
@@ -82,6 +87,43 @@ def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: s
 )
 def test_only_a_clear_last_line_approves(message: str, decision: tuple[bool | None, str]) -> None:
     assert parse_rejection_and_reason(message) == decision
+    review = parse_review(message)
+    assert (review.rejects, review.reason) == decision
+
+
+@pytest.mark.parametrize(
+    ("ending", "rejects", "risk", "check"),
+    [
+        ("RISK: high\nCHECK: `fee` changes.\nAPPROVE", False, "high", "`fee` changes."),
+        ("**Risk:** Medium - hm\n- **CHECK**: Keys.\n\n**APPROVE**", False, "medium", "Keys."),
+        ("```text\nRISK: low\nCHECK: none\nAPPROVE\n```", False, "low", ""),
+        ("RISK: low to medium\nCHECK:\nAPPROVE", False, "medium", ""),
+        ("RISK: low, medium or high\nAPPROVE", False, None, ""),
+        ("RISK: 7/10\nCHECK: the old\ninvoices\nAPPROVE", False, None, "the old invoices"),
+        ("APPROVE\nRISK: high\nFOLLOW-UP: Fix the tip.", False, "high", ""),
+        ("RISK: high\nCHECK: Keys. REJECT", True, "high", "Keys."),
+        ("FOLLOW-UP:\n  REJECT", True, None, ""),
+        ("REJECT\nCHECK: whether users take it", True, None, "whether users take it"),
+        ("APPROVE\nCHECK: whether users refuse it", False, None, "whether users refuse it"),
+        ("CHECK: whether users take it", None, None, "whether users take it"),
+        ("RISK: low", None, "low", ""),
+    ],
+)
+def test_notes_in_any_form_leave_the_decision_alone(ending, rejects, risk, check) -> None:
+    review = parse_review(f"The reason.\n{ending}")
+    assert (review.rejects, review.risk, review.check) == (rejects, risk, check)
+    assert review.reason == ("" if rejects is None else "The reason.")
+
+
+def test_generated_files_come_last_and_are_shortened_first(tmp_path: Path) -> None:
+    old = {".gitattributes": "a.out linguist-generated\n", "b.go": "// DO NOT EDIT.\n"}
+    base = commit_files(tmp_path, old)
+    generated = dict.fromkeys(("a.out", "b.go", "uv.lock", "c.html"), "filler\n" * 5000)
+    written = {"c.md": "x\n", "z.py": "# @generated\n" + "work\n" * 7000 + "bug\n"}
+    commit = commit_files(tmp_path, generated | written)
+    diff = load_prompt_diff(find_repository(str(tmp_path), {}), (base, commit))
+    assert diff.index("+bug") < min(diff.index(f"b/{path}") for path in generated)
+    assert diff.count("[This file is truncated.]") == len(generated)
 
 
 def test_truncated_diff_still_shows_edited_tests_and_small_files(tmp_path: Path) -> None:
