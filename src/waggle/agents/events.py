@@ -14,9 +14,9 @@ EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
     "notice", "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
-    "report_ignored", "reviewing", "serving", "set_up", "started", "stopped", "synced", "target",
-    "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit", "waiting",
-    "warning",
+    "report_ignored", "reviewed", "reviewing", "serving", "set_up", "started", "stopped", "synced",
+    "target", "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit",
+    "waiting", "warning",
 ]  # fmt: skip
 
 

@@ -191,7 +191,7 @@ class QueueTable(LiveTable):
         """Print `event`, and add, update or remove the row of its run."""
         self._print_event(event, self._print_wrapped)
         key = event.task, event.slot or 0
-        if event.event == "ended":
+        if event.event in {"ended", "reviewed"}:
             self.rows.pop(key, None)
         elif event.event == "stopped":
             self.rows = {other: row for other, row in self.rows.items() if other[0] != event.task}

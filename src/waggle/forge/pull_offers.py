@@ -36,7 +36,7 @@ def add_task_offer(lane: Lane, link: TaskIssueLink, snapshot: Snapshot, git: Pul
     if withdrawal or link.hold:
         return replace(lane, withdrawal=withdrawal)
     for candidate in _rank_candidates(snapshot, link.task):
-        if not _are_prerequisites_merged(snapshot, candidate):
+        if candidate.lacks_agent_review or not _are_prerequisites_merged(snapshot, candidate):
             continue
         changed = git.count_merged_changes(candidate.id)
         if changed is None:

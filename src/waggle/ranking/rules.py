@@ -138,7 +138,9 @@ def _compute_test_result_tier(candidate: BallotCandidate) -> int:
     checks, verdict = candidate.checks, candidate.verdict
     if checks.cheated_test:
         return -1
-    if verdict is not None and verdict.awaits_review and not checks.wrong_answers:
+    # A candidate must not lose for lack of an approval that it can get only by leading.
+    lacks_approval = verdict and verdict.awaits_review and not verdict.is_review_owed
+    if verdict and lacks_approval and not checks.wrong_answers:
         # A review cannot save a change that leaves the failing tests as they were.
         is_hopeless = has_failed(candidate) and not (
             checks.breaks or checks.fixes or verdict.is_untested

@@ -83,6 +83,8 @@ class Verdict(Model, frozen=True, kw_only=True):
 
     They could not check the change, so it waits for a person unless `known_failures` lists them.
     """
+    is_review_owed: bool | None = None
+    """Whether the reviewer has yet to be asked. None unless the queue put off its review."""
     extended_tests: Names = ()
     """Those of `edited_tests` that only gained tests."""
     tests_ran: Count = 0

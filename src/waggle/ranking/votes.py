@@ -45,6 +45,8 @@ class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
     check: ShortText = ""
     """The one thing that a person should check."""
     follow_ups: FollowUps = ()
+    is_unranked: bool = False
+    """Whether the ranking ignores it, because the other candidates had no chance to get it."""
 
 
 def _build_tally_sql(row: str, sign: str) -> str:
@@ -114,6 +116,8 @@ def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
     """Store votes. The triggers update their tallies."""
     rows: list[tuple[int, int, int, int, int, str, int, int]] = []
     for entry, body in entries:
+        if body.is_unranked:
+            continue
         voter = tables.intern_name(entry.writer)
         family = tables.intern_name(get_agent_family(entry.by, entry.writer, raced=body.raced))
         # Use only integers and strings: sqlite3 looks up an adapter for every None and bool.

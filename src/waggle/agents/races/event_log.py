@@ -47,7 +47,7 @@ def wrap_with_event_log(
     phases: dict[tuple[str, int], str | None] = {}
 
     def record_phase(event: Event, slot: int) -> None:
-        is_over = event.event in {"check", "unfinished"}
+        is_over = event.event in {"check", "reviewed", "unfinished"}
         phase = "over" if is_over else PHASE_BY_EVENT.get(event.event)
         if event.event == "ended":
             phases.pop((event.task, slot), None)

@@ -136,7 +136,12 @@ class ReviewerVote(Struct, frozen=True, kw_only=True):
 
 
 def record_review(
-    space: LocalSpace, candidate: str, vote: ReviewerVote, *, is_advice: bool = False
+    space: LocalSpace,
+    candidate: str,
+    vote: ReviewerVote,
+    *,
+    is_advice: bool = False,
+    is_unranked: bool = False,
 ) -> None:
     """Append `vote` on `candidate` to the log. If it `is_advice`, it counts as an abstention."""
 
@@ -149,6 +154,7 @@ def record_review(
         score=50 if is_advice else score,
         reason=drop_secret(vote.reason),
         is_review=True,
+        is_unranked=is_unranked,
         risk=vote.risk or "",
         check=drop_secret(vote.check),
         follow_ups=tuple(filter(drop_secret, vote.follow_ups)),

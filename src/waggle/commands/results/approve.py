@@ -47,6 +47,7 @@ from waggle.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.workqueue.integration.model import describe_due_review
 from waggle.workqueue.integration.task_targets import find_task_target, format_onto_option
 from waggle.workqueue.scheduling import leaderboard, status_cache
 
@@ -72,6 +73,8 @@ class Decision(Model, frozen=True, kw_only=True):
     """Another candidate of the task that has landed, and stays until it is rejected."""
     answer: AnswerConsequences | None = None
     """What follows from the decision, if the task asks for an answer."""
+    due_review: str | None = None
+    """Another candidate of the task, which now waits for the reviewer."""
 
 
 def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
@@ -101,6 +104,7 @@ def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot |
         why=queued.reason if queued else "",
         waits_for=queued.waits_for if queued else (),
         landed=find_other_landed_candidate(context, task.id, candidate),
+        due_review=snapshot.review_branch.due_reviews.get(task.id) if snapshot else None,
     )
 
 
@@ -132,21 +136,27 @@ class Approvals(Ruled, frozen=True, kw_only=True):
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
 
 
+def _format_approval(decision: Decision) -> Iterator[str]:
+    yield _format_decision("approved", decision)
+    if decision.answer:
+        yield from format_consequences(decision.answer)
+    if decision.verdict and decision.verdict.is_review_owed:
+        yield "  the reviewer has not seen it; your approval replaces that review"
+    if decision.landed:
+        yield f"  {format_already_landed_warning(decision.landed)}"
+    if decision.state == "waiting" and decision.waits_for:
+        yield (
+            "  waiting for task "
+            f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
+        )
+    elif decision.state not in {None, "done"}:
+        heading = f"  not ready to land; its task is {decision.state}"
+        yield from format_heading_with_reason(heading, decision.why)
+
+
 def _format_approvals(result: Approvals) -> Iterator[str]:
     for decision in result.approved:
-        yield _format_decision("approved", decision)
-        if decision.answer:
-            yield from format_consequences(decision.answer)
-        if decision.landed:
-            yield f"  {format_already_landed_warning(decision.landed)}"
-        if decision.state == "waiting" and decision.waits_for:
-            yield (
-                "  waiting for task "
-                f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
-            )
-        elif decision.state not in {None, "done"}:
-            heading = f"  not ready to land; its task is {decision.state}"
-            yield from format_heading_with_reason(heading, decision.why)
+        yield from _format_approval(decision)
     if all(decision.state is None for decision in result.approved):
         return
     onto = format_onto_option(result.onto)
@@ -393,6 +403,8 @@ def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str |
         edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
         return f"the task has no attempts left: `{edit}` allows new ones"
     leader = instead[decision.task]
+    if decision.due_review:
+        return describe_due_review(decision.due_review)
     if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
         return "`waggle work` will retry the task, and its agent will be given your reason"
     return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"

@@ -4,7 +4,8 @@ Both branches are a pure function of the target and the log, so every device bui
 whatever order the entries arrived in. A task is represented by the candidate that has landed, else
 the approved one, else the one that a race chose, else the earliest accepted one. Candidates are
 merged oldest first, but never before their dependencies. One that conflicts gives way to the next
-candidate of its task, unless scheduling/rivals.py has set that one aside.
+candidate of its task, unless scheduling/rivals.py has set that one aside. One that would merge but
+still lacks its review keeps its task off both branches.
 
 `waggle/review` continues `waggle/next` with the candidates in review, their dependents, and
 whatever merges only on top of them. An approved candidate keeps its place after everything that was
@@ -61,6 +62,8 @@ class Branch(Struct, frozen=True, kw_only=True):
     """Accepted candidates that could not be merged, with the reasons."""
     rebase_depths: Mapping[str, int] = {}
     """For each task with an excluded candidate: how many commits the base of a rebase needs."""
+    due_reviews: Mapping[str, str] = {}
+    """For each task that is left out until a reviewer is asked: the candidate to review."""
     reverted: tuple[str, ...] = ()
     """Candidates in the target that the first commit reverts."""
     blocked_reason: str = ""
@@ -104,6 +107,7 @@ class _BranchBuilder:
         self.candidate_by_task: dict[str, str] = {}
         self.excluded: dict[str, str] = {}
         self.rebase_depths: dict[str, int] = {}
+        self.due_reviews: dict[str, str] = {}
         self.conflicts: dict[str, tuple[str, ...]] = {}
         """The paths in which each candidate conflicts."""
         self.blocked_reason = ""
@@ -154,6 +158,7 @@ class _BranchBuilder:
             landed=frozenset(self.on_target) - set(self.reverted),
             excluded=dict(self.excluded),
             rebase_depths=rebase_depths,
+            due_reviews=dict(self.due_reviews),
             reverted=tuple(self.reverted),
             blocked_reason=self.blocked_reason,
         )
@@ -162,8 +167,18 @@ class _BranchBuilder:
 
     def _merge_all(self, queue: MergeOrder) -> None:
         for candidate in queue:
-            changes = self._merge_or_exclude_candidate(candidate)
+            if candidate.task in self.due_reviews:
+                queue.skip_task(candidate.task)
+                continue
+            finding = self.queue_state.findings.get(candidate.task)
+            due = self.queue_state.find_due_review(candidate.id, finding)
+            # A trial merge spares the review of a candidate that conflicts anyway.
+            tree = self.tree.copy() if due else self.tree
+            changes = self._merge_or_exclude_candidate(tree, candidate)
             if changes is None:
+                continue
+            if due:
+                self.due_reviews[candidate.task] = due
                 continue
             self.candidate_by_task[candidate.task] = candidate.id
             if changes:  # otherwise the target already has the whole change
@@ -174,7 +189,7 @@ class _BranchBuilder:
                 self._retry_conflicts(queue, candidate, changes)
 
     def _merge_or_exclude_candidate(
-        self, candidate: QueuedCandidate
+        self, tree: MemoryTree, candidate: QueuedCandidate
     ) -> tuple[PathChange, ...] | None:
         """Merge `candidate` and return what that changed, or set it aside and return None."""
         if candidate.breaks:
@@ -184,7 +199,7 @@ class _BranchBuilder:
             )
         else:
             try:
-                changes = self.tree.merge(candidate.base, candidate.commit)
+                changes = tree.merge(candidate.base, candidate.commit)
             except WaggleError as error:  # one damaged candidate must not stop the queue
                 reason = f"it cannot be merged: {error.message}"
             else:

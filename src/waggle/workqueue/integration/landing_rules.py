@@ -44,7 +44,10 @@ class LandingRules:
         task = self._tasks.get(candidate.task)
         if candidate.review:
             return candidate.review
-        if candidate.verdict is not None and not candidate.verdict.is_accepted:
+        # The reviewer may yet accept the verdict, and nothing merges the candidate until then.
+        if candidate.verdict and not (
+            candidate.verdict.is_accepted or candidate.lacks_agent_review
+        ):
             return format_verdict(candidate.verdict)
         if task is not None and task.requires_review:
             return "the task requires approval"

@@ -41,6 +41,7 @@ from waggle.workqueue.integration.model import (
     NEWER_EXCUSES,
     NEWER_GATE,
     NEWER_RANKING,
+    NEWER_REVIEW,
     NEWER_TARGETS,
     Attempt,
     AttemptOutcome,
@@ -57,7 +58,7 @@ DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
 RECENT_RESULTS = 64
 """This many of the latest test results are loaded whichever trees are asked for."""
-_VERSION_MARKERS = (NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, NEWER_EXCUSES)
+_VERSION_MARKERS = (NEWER_GATE, NEWER_RANKING, NEWER_TARGETS, NEWER_EXCUSES, NEWER_REVIEW)
 _NO_CANDIDATES = frozenset[str]()
 
 
@@ -265,6 +266,7 @@ def _load_candidates(
             awaits_choice=row.worked == 3 and not (is_decided or has_failed),
             chosen=row.id in chosen,
             review=review or "",
+            is_review_owed=_is_review_owed(row, verdict) and not has_failed,
             approved_at=approved_at,
             rejected_at=rejected_at,
             blame=blamed.get(row.id),
@@ -278,6 +280,12 @@ def _load_candidates(
             repeats=row.repeats,
         )
     return loaded
+
+
+def _is_review_owed(row: LandableCandidate, verdict: Verdict | None) -> bool:
+    if verdict is None or verdict.is_review_owed is None:
+        return row.review == NEWER_REVIEW  # an older version drops the field if it edits a verdict
+    return verdict.is_review_owed
 
 
 def _mark_outdated_candidates(

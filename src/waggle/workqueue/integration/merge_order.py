@@ -16,8 +16,8 @@ _Position = tuple[float, bool, int, str]
 class MergeOrder:
     """Yields the next candidate to merge, until no task has one that is ready.
 
-    Before asking for the next one, the caller adds the candidate's task to `merged_tasks` or the
-    candidate itself to `record_skipped`.
+    Before asking for the next one, the caller adds the candidate's task to `merged_tasks`, adds the
+    candidate itself to `set_aside`, or calls `skip_task`.
     """
 
     def __init__(
@@ -41,6 +41,10 @@ class MergeOrder:
     def has_candidates(self, task: str) -> bool:
         """Return whether any candidate could represent `task`."""
         return task in self._choices
+
+    def skip_task(self, task: str) -> None:
+        """Queue no further candidate of `task`."""
+        self._choices[task] = []
 
     def __iter__(self) -> Iterator[QueuedCandidate]:
         for task in self._choices:

@@ -20,6 +20,7 @@ from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.forge_entries import ForgeFeedback
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_name
+from waggle.utils.text import shorten_id
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
 """The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
@@ -35,7 +36,18 @@ NEWER_TARGETS = "it needs a newer version of waggle, which knows the branch that
 """Like `NEWER_GATE`, in a project with several targets, which older versions do not keep apart."""
 NEWER_EXCUSES = "it needs a newer version of waggle, because failing tests could not check it"
 """Like `NEWER_GATE`, for a candidate with `unexcused_failures`, which older versions ignore."""
+NEWER_REVIEW = "it needs a newer version of waggle, which knows whether the reviewer has seen it"
+"""Like `NEWER_GATE`, for a candidate that is published before its review."""
 UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
+
+
+def describe_due_review(candidate: str) -> str:
+    """Return that `candidate` waits for the reviewer, and the commands that end the wait."""
+    name = shorten_id(candidate)
+    return (
+        f"the reviewer has not seen {name} yet: `waggle work` with a reviewer has it reviewed, "
+        f"and `waggle approve {name}` accepts it without that"
+    )
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
@@ -110,6 +122,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """Whether it passed in a race that has not chosen a winner, and so is not accepted yet."""
     review: str = ""
     """Why a person must approve it first, or "" if no approval is needed."""
+    is_review_owed: bool = False
+    """Whether it was published before its review, and no reviewer has been asked since."""
     approved_at: int = 0
     rejected_at: int = 0
     """The time of the operator's latest decision in milliseconds, or 0 if there is none."""
@@ -148,6 +162,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     def needs_approval(self) -> bool:
         """Whether it lands only with the operator's approval."""
         return not self.accepted or bool(self.review)
+
+    @property
+    def lacks_agent_review(self) -> bool:
+        """Whether it may go nowhere until a reviewer is asked. The operator can overrule that."""
+        return self.is_review_owed and not self.approved
 
     @property
     def is_acceptable(self) -> bool:
@@ -258,6 +277,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     agent: str
     """Its client's name or command line; "" if the task's candidates only have to be compared."""
     base: str
+    reviews: str | None = None
+    """The candidate that only has to be reviewed, in a plan without an agent."""
     based_on: tuple[str, ...] = ()
     """The candidates of the task's dependencies that the base contains."""
     initial_change: tuple[str, str] | None = None
@@ -378,6 +399,15 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The candidates that may have landed before, which only a person lands."""
     answers: Mapping[str, AnswerDecision] = {}
     """The answers to each task that asks for one."""
+
+    def find_due_review(self, leader: str, finding: RankingFinding | None) -> str | None:
+        """Return the next candidate to review before `leader` may represent its task, if any.
+
+        That is the leader itself, and then each one that the `finding` puts before a person.
+        """
+        disputed = finding.candidates if finding and finding.needs_person else ()
+        needed = (leader, *disputed)
+        return next((item for item in needed if self.candidates[item].lacks_agent_review), None)
 
     def is_cleared_to_land(self, tree: str) -> bool:
         """Return whether `tree` may land from this device without another test run."""

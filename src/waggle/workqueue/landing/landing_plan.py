@@ -227,6 +227,14 @@ def _merge_candidates_onto(
                 "Inspect it with `waggle show`. To accept a device's candidates, run "
                 "`waggle members trust`.",
             )
+        if candidate.lacks_agent_review:
+            name = shorten_id(candidate_id)
+            raise WaggleError(
+                "failed",
+                f"nothing was changed: the reviewer has not seen {name}",
+                f"Workers review only a task's leading candidate. Read `waggle diff {name}`, run "
+                f"`waggle approve {name}`, and repeat this command.",
+            )
         changes = tree.merge(candidate.base, candidate.commit)
         if isinstance(changes, MergeConflict):
             raise WaggleError(

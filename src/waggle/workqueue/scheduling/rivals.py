@@ -60,9 +60,10 @@ def hold_disputed_candidates(
     )
     for task, rivals in group_rivals_by_task(queue_state).items():
         queued, ids = queue_state.tasks.get(task), {item.id for item in rivals}
-        if len(ids) < 2 or queued is None or queued.dropped or not landed.isdisjoint(ids):
+        if queued is None or queued.dropped or queued.is_withheld or not landed.isdisjoint(ids):
             continue
-        if queued.is_withheld:
+        is_race_open = _is_race_open(queue_state, rivals)
+        if len(ids) < 2 and not is_race_open:
             continue
         losers = _find_losers_before_rebase(space, queue_state, ids, rebases.get(task, ()))
         if losers is not None:
@@ -70,7 +71,6 @@ def hold_disputed_candidates(
             continue
         ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
         passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
-        is_race_open = sum(item.awaits_choice for item in rivals) > 1
         if not is_decided and (is_race_open or _has_uncompared_pair(space, ranked, passing)):
             uncompared[task], held[task] = passing, UNCOMPARED_REASON
         elif not is_decided and ranked.finding.needs_person:
@@ -83,6 +83,15 @@ def hold_disputed_candidates(
         if item.task in held and item.id not in landed
     }
     return replace(queue_state, candidates=candidates, findings=findings, uncompared=uncompared)
+
+
+def _is_race_open(queue_state: QueueState, rivals: Sequence[QueuedCandidate]) -> bool:
+    """Return whether the race of `rivals` needs no further attempt, but has no winner yet."""
+    waiting = [item for item in rivals if item.awaits_choice]
+    if len(waiting) == 1 and waiting[0].is_review_owed:  # its worker stopped during the review
+        attempts = (item for item in queue_state.attempts if item.task == waiting[0].task)
+        return not any(attempt.is_interrupted for attempt in attempts)
+    return len(waiting) > 1
 
 
 def _find_losers_before_rebase(

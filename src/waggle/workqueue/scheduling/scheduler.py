@@ -25,6 +25,7 @@ from waggle.workqueue.integration.model import (
     QueuedCandidate,
     QueuedTask,
     QueueState,
+    describe_due_review,
 )
 from waggle.workqueue.scheduling.rounds import AttemptRound, find_open_round
 
@@ -247,7 +248,8 @@ def _compute_task_state(  # noqa: PLR0911 - one return for each rule
             waits_for=missing,
             reason=task.hold or _describe_missing_dependencies(queue_state, missing),
         )
-    if held_candidate := _find_held_candidate(queue_state, branch, candidate_ids):
+    held_candidate = _find_held_candidate(queue_state, branch, candidate_ids)
+    if held_candidate and task.id not in branch.due_reviews:
         blockers = tuple(
             other for other in held_candidate.held_for if other not in branch.candidate_by_task
         )
@@ -285,7 +287,7 @@ def _compute_round_state(
     return ready
 
 
-def _compute_unblocked_task_state(
+def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
     queue_state: QueueState,
     branch: Branch,
     task: QueuedTask,
@@ -314,6 +316,8 @@ def _compute_unblocked_task_state(
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
     if task.id in queue_state.uncompared:
         return ScheduledTask(task=task.id, state="waiting", reason=UNCOMPARED_REASON)
+    if due := branch.due_reviews.get(task.id):
+        return ScheduledTask(task=task.id, state="waiting", reason=describe_due_review(due))
     if question := _find_open_question(task, attempts):
         return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
     excluded = sorted(

@@ -77,9 +77,13 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         return doubts
 
     def list_notices(self) -> dict[str, str]:
-        """Return why tasks wait for a person, other than for a review or an answer, by task."""
+        """Return why tasks wait for a person, other than for an approval or an answer, by task."""
         tasks = self.queue.tasks.values()
         notices = {task.id: task.hold for task in tasks if task.needs_person and not task.dropped}
+        for task in (*self.review_branch.due_reviews, *self.queue.uncompared):
+            scheduled = self.tasks[task]
+            if scheduled.state == "waiting" and not scheduled.waits_for:
+                notices.setdefault(task, scheduled.reason)
         land = f"waggle land{format_onto_option(self.target.selector)}"
         for task, doubt in self.list_doubts().items():
             notices[task] = (

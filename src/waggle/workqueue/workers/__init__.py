@@ -15,6 +15,7 @@ worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
 task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
+owed_reviews        reviews one of several candidates once it leads
 idle_refresh        skips a rebuild of the branches that would change nothing
 auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge

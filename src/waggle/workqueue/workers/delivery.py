@@ -1,6 +1,7 @@
 """Turn what a worker's agent submitted into a candidate with a verdict.
 
 The candidate is judged before it is published, so every device learns both at the same moment.
+Only the review of one of several attempts is left for later; see owed_reviews.py.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ from waggle.workqueue.integration.model import (
     NEWER_EXCUSES,
     NEWER_GATE,
     NEWER_RANKING,
+    NEWER_REVIEW,
     NEWER_TARGETS,
     AttemptPlan,
 )
@@ -63,7 +65,7 @@ class ReviewPolicy(Struct, frozen=True, kw_only=True):
     """Who reviews a worker's candidates."""
 
     reviewer: str | None = None
-    """The agent that `--reviewer` names. It reviews every candidate that has not failed."""
+    """The agent that `--reviewer` names."""
     pool: tuple[str, ...] = ()
     """Otherwise a known client among these agents does."""
     explain_operator_review: Callable[[Sequence[str]], str]
@@ -86,6 +88,42 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     session: str | None = None
     publishing: set[tuple[str, int]] = field(default_factory=set)
     """The task and slot of each run whose candidate is being tested, reviewed or published."""
+
+    async def request_review(
+        self,
+        reviewer: str,
+        task: Task,
+        change: tuple[str, str],
+        verdict: Verdict,
+        started: Event,
+        *,
+        approved: tuple[str, str] | None = None,
+    ) -> ReviewerVote | None:
+        """Emit `started`, and return the vote of `reviewer` on `change`; warn if it gives none."""
+        self.listen(started)
+        space, runner = self.space, self.tests.runner
+        _, commit = change
+        for directory in (runner.directory, space.get_run_path(task.id)):
+            os.makedirs(directory, exist_ok=True)
+        label = f"run-{started.slot}" if started.slot else commit[:12]
+        try:
+            return await review_candidate(
+                await runner.environments.prepare(commit),
+                change,
+                reviewer,
+                load_task_text(space, task),
+                tempfile.mkdtemp(prefix="review-", dir=runner.directory),
+                space.get_run_path(task.id, f"{label}.review.log"),
+                lambda answer: space.append(
+                    Draft(body=answer.build_cost_entry("reviewer", task.id)), self.by
+                ),
+                verdict=verdict,
+                approved=approved,
+            )
+        except WaggleError as error:
+            message = f"{error.message}; keeping the verdict of the tests"
+            self.listen(replace(started, event="warning", message=message))
+            return None
 
 
 class Delivery:
@@ -137,9 +175,7 @@ class Delivery:
                 gate_result = to_rejected_result(self.space, gate_result, refusal)
             if _may_land(gate_result.verdict):
                 gate_result, submission = await self._run_hooks(gate_result, submission)
-        vote = await self._request_review(gate_result, submission.commit)
-        if vote is not None:
-            gate_result = self._apply_vote(gate_result, vote)
+        gate_result, vote = await self._review_or_defer(gate_result, submission.commit)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
         if (
@@ -233,36 +269,29 @@ class Delivery:
             return gate_result, replace(submission, claims=claims)
         return gate_result, submission
 
-    async def _request_review(self, gate_result: GateResult, commit: str) -> ReviewerVote | None:
-        """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
-        reviewer = self.context.reviews.select([self.plan.agent])
-        if reviewer is None or not _may_land(gate_result.verdict):
-            return None
-        self._emit("reviewing")
-        space, task, runner = self.space, self.task, self.context.tests.runner
-        os.makedirs(runner.directory, exist_ok=True)
-        try:
-            return await review_candidate(
-                await runner.environments.prepare(commit),
-                (self.base, commit),
-                reviewer,
-                load_task_text(space, task),
-                tempfile.mkdtemp(prefix="review-", dir=runner.directory),
-                space.get_run_path(task.id, f"{self.run.label}.review.log"),
-                lambda answer: space.append(
-                    Draft(body=answer.build_cost_entry("reviewer", task.id)), self.context.by
-                ),
-                verdict=gate_result.verdict,
-                approved=self.plan.rebased_change if self.plan.was_approved else None,
-            )
-        except WaggleError as error:
-            self._emit("warning", message=f"{error.message}; keeping the verdict of the tests")
-            return None
+    async def _review_or_defer(
+        self, gate_result: GateResult, commit: str
+    ) -> tuple[GateResult, ReviewerVote | None]:
+        """Return the result after the review and the vote, unless the review can wait."""
+        plan, verdict = self.plan, gate_result.verdict
+        reviewer = self.context.reviews.select([plan.agent])
+        if reviewer is None or not _may_land(verdict):
+            return gate_result, None
+        if plan.is_race:
+            return replace(gate_result, verdict=replace(verdict, is_review_owed=True)), None
+        vote = await self.context.request_review(
+            reviewer,
+            self.task,
+            (self.base, commit),
+            verdict,
+            Event(event="reviewing", task=self.task.id, slot=self.run.slot, agent=self.run.name),
+            approved=plan.rebased_change if plan.was_approved else None,
+        )
+        return self._apply_vote(gate_result, vote) if vote else gate_result, vote
 
     def _apply_vote(self, gate_result: GateResult, vote: ReviewerVote) -> GateResult:
         if vote.rejects:
-            reason = f"the reviewer {vote.by.name} rejected it: {vote.reason}"
-            return to_rejected_result(self.space, gate_result, reason)
+            return to_rejected_result(self.space, gate_result, describe_rejection(vote))
         return replace(gate_result, verdict=replace(gate_result.verdict, approved_by=vote.by.name))
 
     async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
@@ -287,7 +316,7 @@ class Delivery:
 
     def _explain_required_approval(self, gate_result: GateResult, commit: str) -> str:
         """Return why the candidate needs approval, or the marker for older versions."""
-        if gate_result.verdict.awaits_review:
+        if gate_result.verdict.awaits_review and not gate_result.verdict.is_review_owed:
             return gate_result.verdict.reason
         changed = commits.list_file_changes(self.space.repository, self.base, commit)
         if reason := self.context.reviews.explain_operator_review([file.path for file in changed]):
@@ -298,6 +327,8 @@ class Delivery:
 
     def _select_version_marker(self, gate_result: GateResult, commit: str) -> str:
         """Return what keeps older versions from landing the candidate, or "" if they may."""
+        if gate_result.verdict.is_review_owed:
+            return NEWER_REVIEW
         if gate_result.verdict.unexcused_failures:
             return NEWER_EXCUSES
         if self._has_several_targets:
@@ -341,6 +372,11 @@ class Delivery:
     def _emit(self, event: EventName, **fields: str | int | None) -> None:
         fields |= {"slot": self.run.slot, "agent": self.run.name}
         self.context.listen(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
+
+
+def describe_rejection(vote: ReviewerVote) -> str:
+    """Return why a candidate that `vote` rejects has failed."""
+    return f"the reviewer {vote.by.name} rejected it: {vote.reason}"
 
 
 def _may_land(verdict: Verdict) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Protocol
 
@@ -43,7 +43,7 @@ from waggle.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.state.tasks import Task, find_task
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
-from waggle.workqueue.integration.model import LEASE_S, AttemptPlan
+from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.other_work import describe_rebase_start
@@ -51,6 +51,7 @@ from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passin
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
+from waggle.workqueue.workers.owed_reviews import run_owed_review
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 from waggle.worktree import commits
 
@@ -314,7 +315,10 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             raise errors[0]
 
     async def choose_result(self, plan: AttemptPlan) -> None:
-        """Record which answer or change represents the task of `plan`."""
+        """Record which answer or change represents the task of `plan`, or review that change."""
+        if plan.reviews:
+            await self._review_candidate(plan.task, plan.reviews)
+            return
         if not find_task(self.space.refresh_view(), plan.task).body.wants_answer:
             await self.delivery.tests.wait_for_baseline(plan.base)
             await self.choose_candidate(plan.task)
@@ -338,27 +342,59 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             await jury.choose_answer()
 
     async def choose_candidate(self, task: str) -> None:
-        """Compare the passing candidates of `task`, and record which one represents it.
+        """Compare the passing candidates of `task`, review the leader, and record the choice.
 
         The choice is written last, so that any worker can repeat this if it is interrupted.
         """
-        needed = add_dependencies_and_parents(self.space.refresh_view(), [task])
-        queue_state = load_queue_state(self.space, self.delivery.tests.branch_commands, needed)
-        rivals = group_rivals_by_task(queue_state).get(task, [])
-        passing = list_passing_ids(rivals)
-        authors = [item.command for item in queue_state.attempts if item.candidate in passing]
-        if len(passing) > 1:
-            await self._compare_candidates(task, passing, authors)
-        ranked = leaderboard.rank_among(self.space, task, {item.id for item in rivals})
-        order = (place.candidate.id for place in ranked.places)
-        choices = [queue_state.candidates[item] for item in order if item in passing]
-        if not any(item.awaits_choice for item in choices):
-            # Other work may be based on the current candidate, so a tie does not replace it.
-            choices = choices[:1] if ranked.finding.kind == "better" else []
-        if winner := next((item for item in choices if not item.chosen), None):
+        compared: tuple[str, ...] = ()
+        while True:  # each review can change the ranking
+            queue_state = self._load_task_state(task)
+            rivals = group_rivals_by_task(queue_state).get(task, [])
+            passing = list_passing_ids(rivals)
+            authors = [item.command for item in queue_state.attempts if item.candidate in passing]
+            if len(passing) > 1 and passing != compared:
+                await self._compare_candidates(task, passing, authors)
+                compared = passing
+            ranked = leaderboard.rank_among(self.space, task, {item.id for item in rivals})
+            order = (place.candidate.id for place in ranked.places)
+            choices = [queue_state.candidates[item] for item in order if item in passing]
+            if not any(item.awaits_choice for item in choices):
+                # Other work may be based on the current candidate, so a tie does not replace it.
+                choices = choices[:1] if ranked.finding.kind == "better" else []
+            winner = next((item for item in choices if not item.chosen), None)
+            due = winner and queue_state.find_due_review(winner.id, ranked.finding)
+            if not due:
+                break
+            was_asked = await self._review_candidate(task, due)
+            if not was_asked:  # the branch leaves the task out until another worker asks
+                break
+        if winner:
             self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
         if len(rivals) > 1:
             self.listen(Event(event="tested", task=task, message=ranked.finding.line))
+
+    def _load_task_state(self, task: str) -> QueueState:
+        needed = add_dependencies_and_parents(self.space.refresh_view(), [task])
+        return load_queue_state(self.space, self.delivery.tests.branch_commands, needed)
+
+    async def _review_candidate(self, task: str, candidate: str) -> bool:
+        with self._judging_candidates(task, "reviewed"):
+            return await run_owed_review(self.delivery, self._load_task_state(task), candidate)
+
+    @contextlib.contextmanager
+    def _judging_candidates(self, task: str, step: str) -> Iterator[None]:
+        """Keep the test environments during a `step`, and turn its error into NotJudgedError."""
+        self.delivery.publishing.add((task, _COMPARISON_SLOT))
+        try:
+            yield
+        except WaggleError as error:
+            raise NotJudgedError(
+                error.code,
+                f"the candidates are kept, but could not be {step}: {error.message}",
+                f"{error.next_step} The next `waggle work` tries that again.",
+            ) from error
+        finally:
+            self.delivery.publishing.discard((task, _COMPARISON_SLOT))
 
     async def _compare_candidates(
         self, task_id: str, passing: Collection[str], authors: Sequence[str]
@@ -369,8 +405,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             self.listen(Event(event=event, task=task_id, message=message))
 
         task, delivery = find_task(self.space.refresh_view(), task_id), self.delivery
-        delivery.publishing.add((task_id, _COMPARISON_SLOT))
-        try:
+        with self._judging_candidates(task_id, "compared"):
             runner = (await delivery.tests.with_extra_commands(task.body.tests)).runner
             spec = delivery.reviews.select([*map(command_lines.expand_home, authors)])
             reviewer = (
@@ -388,14 +423,6 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             await compare_candidates(
                 runner, task, partial(report, "testing"), reviewer, among=passing
             )
-        except WaggleError as error:
-            raise NotJudgedError(
-                error.code,
-                f"the candidates are kept, but could not be compared: {error.message}",
-                f"{error.next_step} The next `waggle work` compares them again.",
-            ) from error
-        finally:
-            delivery.publishing.discard((task_id, _COMPARISON_SLOT))
 
     def _find_resumable_run(
         self, task: Task, plan: AttemptPlan, resumed: Collection[str]

@@ -30,6 +30,7 @@ from waggle.workqueue.scheduling.scheduler import (
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
+from waggle.workqueue.workers.owed_reviews import select_reviewer
 from waggle.workqueue.workers.running_attempts import RunningAttempts
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -90,6 +91,7 @@ class TaskStarter:
         ):
             return False
         has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
+        has_work = has_work or self._find_due_review(snapshot, task) is not None
         return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
 
     def _needs_comparison(self, snapshot: Snapshot, task: str) -> bool:
@@ -100,6 +102,13 @@ class TaskStarter:
             and not snapshot.tasks[task].round
         )
 
+    def _find_due_review(self, snapshot: Snapshot, task: str) -> str | None:
+        """Return the candidate whose review `task` waits for, if this worker can give it."""
+        due = snapshot.review_branch.due_reviews.get(task)
+        if due and select_reviewer(self._worker.attempts.delivery, snapshot.queue, due):
+            return due
+        return None
+
     def _can_advance_round(self, task: QueuedTask, current: AttemptRound) -> bool:
         agents = self._worker.conditions.list_allowed_agents(task, current)
         return current.is_decision_due or bool(agents and current.has_free_place)
@@ -107,8 +116,11 @@ class TaskStarter:
     # --- decisions -------------------------------------------------------------------------------
 
     async def start_decisions(self, snapshot: Snapshot) -> Snapshot:
-        """Start the comparisons and votes that are due, and return the latest snapshot."""
+        """Start the comparisons, reviews and votes that are due, and return the latest snapshot."""
         self._start_comparisons(snapshot)
+        for task in snapshot.review_branch.due_reviews:
+            if self._find_due_review(snapshot, task) and self._can_judge_now(snapshot, task):
+                snapshot = await self._claim_and_review(snapshot.queue.tasks[task])
         for scheduled in self.list_eligible_tasks(snapshot).values():
             if self._is_decision_due(snapshot, scheduled):
                 snapshot = await self._claim_and_decide(snapshot.queue.tasks[scheduled.task])
@@ -144,6 +156,26 @@ class TaskStarter:
             self._withdraw_claim(claim)
         return snapshot
 
+    async def _claim_and_review(self, task: QueuedTask) -> Snapshot:
+        """Start the review that `task` waits for under a claim, so that only one worker pays."""
+        attempts = self._worker.attempts
+        claim = attempts.claim_task(task.id, self._claims.list_replaceable_claims(task))
+        snapshot, has_turn = await self._await_turn(task.id, claim, joins=False)
+        if has_turn and (due := self._find_due_review(snapshot, task.id)):
+            plan = AttemptPlan(task=task.id, agent="", base=snapshot.target.commit, reviews=due)
+            self._running.start(attempts, [plan], claim)
+        else:
+            self._withdraw_claim(claim)
+        return snapshot
+
+    def _can_judge_now(self, snapshot: Snapshot, task: str) -> bool:
+        """Return whether this worker may start to compare or review the candidates of `task`."""
+        holder = snapshot.queue.holders.get(task)
+        is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
+        if is_taken or snapshot.tasks[task].round or len(self._running) > self._worker.options.jobs:
+            return False
+        return self._is_task_pending(snapshot, task)
+
     def _withdraw_claim(self, claim: str) -> None:
         self._worker.attempts.release_claim(claim)
         self._worker.wakeup.set()  # a rival may be waiting for the release
@@ -151,12 +183,7 @@ class TaskStarter:
     def _start_comparisons(self, snapshot: Snapshot) -> None:
         """Compare the candidates of a race that was cut short, or of several workers."""
         for task, candidates in snapshot.queue.uncompared.items():
-            holder = snapshot.queue.holders.get(task)
-            is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
-            is_due = not (is_taken or snapshot.tasks[task].round) and self._is_task_pending(
-                snapshot, task
-            )
-            if is_due and len(self._running) <= self._worker.options.jobs:
+            if self._needs_comparison(snapshot, task) and self._can_judge_now(snapshot, task):
                 self._compared.add(candidates)
                 plan = AttemptPlan(task=task, agent="", base=snapshot.target.commit)
                 self._running.start(

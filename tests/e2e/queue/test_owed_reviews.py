@@ -1,0 +1,122 @@
+"""Of several attempts, only the leader is reviewed, and none lands without its review."""
+
+from __future__ import annotations
+
+from tests.e2e.queue.test_disagreements import (  # noqa: F401 - fixtures
+    TEST,
+    format_test,
+    list_agent_options,
+    project,
+    queue_project,
+)
+
+from waggle.errors import WaggleError
+from waggle.workqueue.workers import task_runner
+from waggle.workqueue.workers.owed_reviews import run_owed_review
+
+# ruff: noqa: F811 - the fixture
+REVIEWER = """
+import sys
+is_pair = sys.stdin.read().startswith("Compare")
+with open({path!r}, "a+") as calls:
+    calls.seek(0)
+    number = calls.read().count("review")
+    calls.write("pair " if is_pair else "review ")
+print({pair!r} if is_pair else {answers!r}[number])
+"""
+
+
+def write_reviewer(project, *answers, pair="0"):
+    script = REVIEWER.format(path=str(project.marks / "calls"), answers=answers, pair=pair)
+    return f"--reviewer={project.write_agent('critic', script)}"
+
+
+def list_calls(project):
+    return (project.marks / "calls").read_text().split()
+
+
+def write_agent(project, name, test_file, expression="min(value, 10)", test="clamp(11), 10"):
+    source = f"def clamp(value):\n    return {expression}\n"
+    files = {"dial.py": source, test_file: format_test(test)}
+    code = f"""import os
+open({str(project.marks / name)!r}, "w").write(os.environ["WAGGLE_PROMPT"])
+for path, text in {files!r}.items():
+    open(path, "w").write(text)"""
+    return f"--agent={project.write_agent(name, code)}"
+
+
+def write_twins(project):
+    """Return two agents that make the same source change with different tests."""
+    return [write_agent(project, name, f"test_{name}.py") for name in ("ann", "bob")]
+
+
+def race(project, *options, cwd=None):
+    return project.waggle("work", "--race=2", *options, *TEST, "--json", cwd=cwd).result
+
+
+def get_leader_and_runner_up(project):
+    task = project.entries("candidate.publish")[0]["task"]
+    leader = project.entries("result.chosen")[0]["candidate"]
+    (other,) = {item["id"] for item in project.json("show", task)["candidates"]} - {leader}
+    return leader, other
+
+
+def test_runner_up_waits_for_its_review_after_a_rejection(project):
+    agents, reviewer = write_twins(project), write_reviewer(project, "APPROVE", "no idea")
+    assert race(project, *agents, reviewer)["branch"]["counts"] == {"done": 1}
+    assert list_calls(project) == ["review"]
+    leader, other = get_leader_and_runner_up(project)
+    task = project.entries("candidate.publish")[0]["task"]
+    assert "support" not in {item["by"] for item in project.json("choose", task)["places"]}
+    assert "has not seen" in project.expect_error("land", other, "--as=topic")[1]["message"]
+
+    for command in (("reject", leader, "--reason=no"), ("status",), ("next",), ("land",)):
+        assert f"has not seen {other[:8]}" in project.waggle(*command).out
+    ran = race(project, *agents, "--no-reviewer", "--land")
+    assert (ran["started"], ran["landed"]) == (0, [])
+    ran = race(project, *agents, reviewer, "--land")
+    assert (ran["started"], ran["landed"]) == (0, [other]), "no decision keeps the verdict"
+    assert list_calls(project) == ["review"] * 2
+
+
+def test_runner_up_of_a_conflicting_leader_lands_with_a_persons_approval(project):
+    race(project, *write_twins(project), write_reviewer(project, "APPROVE"))
+    _, other = get_leader_and_runner_up(project)
+    author = project.json("next")["results"][0]["agent"]
+    project.commit({f"test_{author}.py": "# taken\n"})
+    assert project.json("next")["counts"] == {"waiting": 1}
+    assert "has not seen it" in project.waggle("approve", other).out
+    assert project.json("land")["results"] == [other]
+
+
+def test_one_review_decides_identical_changes_of_an_expectation(project):
+    agents = [write_agent(project, name, "test_dial.py", "7", "clamp(5), 7") for name in "ab"]
+    ran = race(project, *agents, write_reviewer(project, "Too odd.\nREJECT", "APPROVE"))
+    assert (ran["started"], ran["branch"]["counts"]) == (4, {"done": 1})
+    assert list_calls(project) == ["review"] * 2
+    assert "rejected it: Too odd." in (project.marks / "a").read_text()
+
+
+def test_interrupted_review_is_repeated_and_a_rejection_promotes_the_runner_up(
+    project, monkeypatch
+):
+    async def fail_second_review(*args):
+        if project.marks.joinpath("calls").exists():
+            raise WaggleError("environment", "the machine broke", "Repair it.")
+        return await run_owed_review(*args)
+
+    options = *write_twins(project), write_reviewer(project, "REJECT", "APPROVE"), "--land"
+    with monkeypatch.context() as patch:
+        patch.setattr(task_runner, "run_owed_review", fail_second_review)
+        assert "could not be reviewed" in race(project, *options)["error"]["message"]
+    assert "`waggle work`" in project.waggle("land").out
+    ran = race(project, *options)
+    _, approval = project.entries("vote.cast")
+    assert (ran["started"], ran["landed"]) == (0, [approval["candidate"]])
+
+
+def test_both_sides_of_a_disagreement_are_reviewed_for_the_person(project):
+    agents = list_agent_options(project, "whole", "mirror")
+    ran = race(project, *agents, write_reviewer(project, "APPROVE", "APPROVE"), "--land")
+    assert (ran["landed"], ran["branch"]["counts"]) == ([], {"review": 1})
+    assert list_calls(project) == ["pair", "pair", "review", "review"]
