@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterator
 
 from waggle.ranking.briefing_text import list_follow_ups
@@ -43,6 +42,8 @@ def keep_first_lines(lines: list[str], count: int, columns: int) -> list[str]:
 
 def format_briefing(briefing: Briefing, *, brief: bool = False) -> Iterator[str]:
     """Yield the review, the report and the follow-ups. If `brief`, shorten the long texts."""
+    import shlex  # imported lazily, like textwrap
+
     if briefing.review:
         yield from _format_review(briefing.review, brief=brief)
     if briefing.report:
