@@ -36,8 +36,14 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     """What a device observed about two candidates. It replaces its earlier entry for the pair."""
 
     KIND: ClassVar[str] = "candidate.compare"
-    TEXTS: ClassVar[tuple[str, ...]] = ("first_failed", "second_failed", "reason")
-    REFS: ClassVar[tuple[str, ...]] = ("first", "second", "preferred")
+    TEXTS: ClassVar[tuple[str, ...]] = (
+        "first_failed",
+        "second_failed",
+        "reason",
+        "defect",
+        "question",
+    )
+    REFS: ClassVar[tuple[str, ...]] = ("first", "second", "preferred", "advised")
     first: Id
     second: Id
     level: AgreementLevel
@@ -59,6 +65,29 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The candidate that the reviewer chose in both orders, if any."""
     reason: ShortText = ""
     """The reviewer's reason."""
+    adviser: ShortText = ""
+    """Replaces `reviewer` for an agent that may only order the candidates."""
+    advised: Id | None = None
+    """Replaces `preferred` for a preference that settles nothing. Versions before 0.7 ignore it."""
+    prefers_neither: bool = False
+    """Whether the answer was 0 in both orders."""
+    defect: ShortText = ""
+    """The input or the missed place for which the reviewer thinks a change is wrong."""
+    question: ShortText = ""
+    """The reviewer's question for the task's author, if the task leaves the difference open."""
+
+    @property
+    def reviewed_by(self) -> str:
+        return self.reviewer or self.adviser
+
+    @property
+    def favored(self) -> str | None:
+        """The candidate that was chosen in both orders, whether or not that settles anything."""
+        return self.preferred or self.advised
+
+    @property
+    def has_contradicting_tests(self) -> bool:
+        return bool(self.first_failed and self.second_failed)
 
 
 class ComparisonSide(Struct, frozen=True):
@@ -103,7 +132,11 @@ def read_comparisons(
     )
     found = [_decode_comparison(body) for replica, body in rows if replica in trusted]
     found.sort(
-        key=lambda item: (bool(item.first_failed) + bool(item.second_failed), bool(item.reviewer))
+        key=lambda item: (
+            bool(item.first_failed) + bool(item.second_failed),
+            bool(item.reviewer),
+            bool(item.adviser),
+        )
     )
     return {frozenset((item.first, item.second)): item for item in found}
 

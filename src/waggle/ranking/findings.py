@@ -51,13 +51,13 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     level: AgreementLevel | None = None
     """How close the nearest passing candidate of another model family is to the first one."""
     failures: list[RivalFailure] = field(default_factory=list)
-    """The assertions to decide between, or those that show why the first candidate is better."""
+    """The assertions to decide between, or those that only other candidates fail."""
     review_reason: str = ""
     """Why the reviewer preferred a candidate, if it was asked. The text is untrusted."""
     question: str = ""
     """What the reviewer asks the task's author, if the task leaves a choice open. Untrusted."""
     defect: str = ""
-    """The fault that the reviewer saw in the candidate that it did not prefer. Untrusted."""
+    """The fault that the reviewer saw in the candidate it did not prefer, or in both. Untrusted."""
     outdated_tests: list[str] = field(default_factory=list)
     """Existing tests that agents of several model families break."""
     needs_person: bool = False
@@ -68,7 +68,7 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     @property
     def sort_key(self) -> tuple[int, ...]:
         """A key that sorts what a person should review first to the front."""
-        is_disputed = self.kind in {"disagree", "outdated_test"}
+        is_disputed = self.kind in {"disagree", "outdated_test"} or bool(self.question)
         risk = _LEVELS_BY_RISK.index(self.level)
         return not self.needs_person, not is_disputed, risk, -self.source_lines
 
@@ -97,17 +97,21 @@ def compute_finding(
         return replace(plain, line=f"{first.name}'s change is out of date: {cause}")
     if first.id not in passing:
         return outdated or plain
-    disagreement = _find_disagreement(plain, first, passing)
-    if open_findings := [item for item in (outdated, disagreement) if item and item.needs_person]:
-        return open_findings[0]
-    return (
-        outdated
-        or disagreement
-        or _find_agreement(plain, first, rivals, passing)
+    if dispute := outdated or _find_disagreement(plain, first, passing):
+        return dispute
+    finding = (
+        _find_agreement(plain, first, rivals, passing)
         or _find_better(plain, ranked, rivals, passing)
         or _find_tie(plain, first, rivals)
         or plain
     )
+    sides = (get_side(first, item.id) for item in rivals)
+    reviewed = [side.pair for side in sides if side and side.pair.reviewed_by]
+    if not reviewed:
+        return finding
+    # An open question, or a doubt about the first candidate, matters more than a win.
+    pair = min(reviewed, key=lambda item: (not item.question, item.favored == first.id))
+    return _add_review(finding, pair, passing)
 
 
 def _find_outdated_tests(
@@ -126,6 +130,8 @@ def _find_outdated_tests(
     first, agents = ranked[0], breakers[tests[0]]
     # If the update of these tests was approved, nothing is left to decide.
     is_approved = first.verdict is not None and first.verdict.is_accepted
+    if is_approved and all(breakers[test][0] is first for test in tests):
+        return None
     more = f" and {len(tests) - 1} more" if len(tests) > 1 else ""
     return replace(
         plain,
@@ -135,7 +141,7 @@ def _find_outdated_tests(
         candidates=[item.id for item in agents],
         failures=[_build_failure(item, None, FailedTest(test=tests[0])) for item in agents],
         outdated_tests=tests,
-        needs_person=not (is_approved and all(breakers[test][0] is first for test in tests)),
+        needs_person=True,
     )
 
 
@@ -150,24 +156,27 @@ def _find_disagreement(
         for item in passing.values()
         if item is not first and not ((seen := get_side(first, item.id)) and seen.ran)
         for side in list_failed_sides(item, passing)
-        if side.pair.first_failed and side.pair.second_failed
+        if side.pair.has_contradicting_tests
     ]
     if not disputes:
         return None
-    pair = min(disputes, key=lambda item: (_is_settled(item, first), bool(item.reviewer)))
+    pair = min(
+        disputes,
+        key=lambda item: (_is_settled(item, first), bool(item.reviewer), bool(item.adviser)),
+    )
     one, other = (item for item in passing.values() if item.id in {pair.first, pair.second})
     own, others = _list_failures(one, other), _list_failures(other, one)
     evidence = ", and ".join(_describe_failure(side[0]) for side in (own, others) if side)
-    return replace(
+    finding = replace(
         plain,
         kind="disagree",
-        line=f"{one.name} and {other.name} disagree: {evidence}{_describe_review(pair, passing)}",
+        line=f"{one.name} and {other.name} disagree: {evidence}",
         candidates=[one.id, other.id],
         level=pair.level,
-        review_reason=pair.reason,
         failures=[*own, *others],
         needs_person=not _is_settled(pair, first),
     )
+    return _add_review(finding, pair, passing)
 
 
 def _is_settled(pair: Comparison, first: BallotCandidate) -> bool:
@@ -224,7 +233,7 @@ def _find_better(
     rivals: Sequence[BallotCandidate],
     passing: Passing,
 ) -> RankingFinding | None:
-    """Report that tests which the first candidate passes rule out every different candidate."""
+    """Report that every different candidate fails a test which the first candidate passes."""
     first = ranked[0]
     different = [item for item in rivals if item.result != first.result]
     flaws = [_list_flaws(first, item, passing) for item in different]
@@ -232,7 +241,7 @@ def _find_better(
         return replace(
             plain,
             kind="better",
-            line=f"{first.name} is better: {_describe_failure(flaws[0][0])}",
+            line=f"{first.name} ranks first: {_describe_failure(flaws[0][0])}",
             candidates=[first.id, *(item.id for item in different)],
             failures=[failure for failures in flaws for failure in failures],
         )
@@ -264,17 +273,15 @@ def _find_tie(
     ]
     if not tied:
         return None
-    side = get_side(first, tied[0].id)
-    review = _describe_review(side.pair, index_passing((first, *tied))) if side else ""
+    line = plain.line
     pairs = (own.pair for own in first.comparisons if any(own.rival == item.id for item in tied))
     if obstacle := next((pair.obstacle for pair in pairs if pair.obstacle), ""):
         reason = sanitize_line(obstacle, TEST_CHARS_SHOWN)
-        review = f"; their own tests could not be run on each other, because {reason}{review}"
+        line += f"; their own tests could not be run on each other, because {reason}"
     return replace(
         plain,
         kind="tie",
-        line=plain.line + review,
-        review_reason=side.pair.reason if side else "",
+        line=line,
         candidates=[first.id, *(item.id for item in tied)],
     )
 
@@ -316,12 +323,23 @@ def _describe_failure(failure: RivalFailure) -> str:
     return f"{failure.agent} fails {failure.test_author}'s test {_format_test(failure.test)}"
 
 
-def _describe_review(pair: Comparison, passing: Passing) -> str:
-    """Return a suffix that says what the reviewer answered, if one was asked."""
-    reviewer = f"; the reviewer {sanitize_line(pair.reviewer, TEST_CHARS_SHOWN)}"
-    if preferred := passing.get(pair.preferred or ""):
-        return f"{reviewer} preferred {preferred.name} in both orders"
-    return f"{reviewer} had no consistent preference" if pair.reviewer else ""
+def _add_review(finding: RankingFinding, pair: Comparison, passing: Passing) -> RankingFinding:
+    """Return `finding` with what the reviewer answered about `pair`, if one was asked."""
+    if not pair.reviewed_by:
+        return finding
+    answer = "preferred neither" if pair.prefers_neither else "had no consistent preference"
+    if favored := passing.get(pair.favored or ""):
+        answer = f"preferred {favored.name} in both orders"
+    if pair.question:
+        answer += ", and says that the task leaves the choice open"
+    reviewer = sanitize_line(pair.reviewed_by, TEST_CHARS_SHOWN)
+    return replace(
+        finding,
+        line=f"{finding.line}; the reviewer {reviewer} {answer}",
+        review_reason=pair.reason,
+        question=pair.question,
+        defect=pair.defect,
+    )
 
 
 def _format_test(test: str) -> str:

@@ -32,6 +32,7 @@ from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
 from waggle.ranking.findings import RankingFinding, compute_finding
 from waggle.ranking.rivals import get_rival_tests_sort_key
 from waggle.ranking.rules import (
+    ADVICE_RULE,
     ALIASES,
     DEFAULT_RULE,
     RULES,
@@ -215,6 +216,31 @@ def rank_candidates(
     return _add_finding(outcome) if places else outcome
 
 
+def rank_with_advice(
+    rank: Callable[[Sequence[Stage]], Outcome], stages: Sequence[Stage]
+) -> Outcome:
+    """Return `rank(stages)`, reordered by an adviser's preferences unless they would decide.
+
+    Advice applies after votes and trust, or last if `stages` has neither. It never ends the need
+    for a person, and never replaces the winner with a candidate that has other test results.
+    """
+    plain = rank(stages)
+    if not any(side.pair.adviser for place in plain.places for side in place.candidate.comparisons):
+        return plain
+    earlier = [n for n, stage in enumerate(stages, 1) if stage.rule.name in {"support", "trust"}]
+    position = max(earlier, default=len(stages))
+    advised = rank((*stages[:position], Stage(ADVICE_RULE, 0), *stages[position:]))
+    settles = plain.finding.needs_person and not advised.finding.needs_person
+    if settles or _get_leading_test_result(plain) != _get_leading_test_result(advised):
+        return plain
+    return replace(advised, rule=plain.rule)
+
+
+def _get_leading_test_result(outcome: Outcome) -> tuple[int, ...]:
+    first = outcome.places[0].candidate
+    return *get_test_result_sort_key(first), bool(first.verdict and first.verdict.is_untested)
+
+
 def _add_finding(outcome: Outcome) -> Outcome:
     """Return `outcome` with its finding, whose line replaces the explanation of the first rank."""
     ranked, first = [place.candidate for place in outcome.places], outcome.places[0]
@@ -242,6 +268,7 @@ def _name_deciding_rule(by: str, candidate: BallotCandidate, other: BallotCandid
 
 _TIE_BREAK_REASONS = {
     "support": "ranks first because the votes of others favor it",
+    "advice": "ranks first on a reviewer's advice",
     "voices": "ranks first because its authors and voters have more weight",
     "trust": "ranks first because it is from a trusted device",
     "warnings": "ranks first because it has fewer warnings",
@@ -426,7 +453,8 @@ def _describe_lead(
     candidate, by = places[0].candidate, last.by
     other = places[last.rank].candidate if last.rank < len(places) else None
     text = f"{candidate.name} leads"
-    has_votes = by in {"voices", "support"} or any(item.vote_count for item in contenders)
+    tallies = (tally for item in contenders for tally in item.votes)
+    has_votes = by in {"voices", "support"} or any(tally.ups or tally.downs for tally in tallies)
     if candidate.checks != UNTESTED:
         text = f"{text} with {format_test_summary(candidate)}"
         if by == "checks" and other is not None:
@@ -445,6 +473,7 @@ def _describe_lead(
 _RUNNER_UP_REASONS = {
     "checks": "",
     "support": "",
+    "advice": "ranks lower on a reviewer's advice",
     "voices": "",
     "trust": "is from an untrusted device",
     "warnings": "is as good, but has more warnings",

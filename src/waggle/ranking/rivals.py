@@ -38,7 +38,7 @@ def list_failed_sides(candidate: BallotCandidate, passing: Passing) -> list[Comp
 def get_rival_tests_sort_key(candidate: BallotCandidate, passing: Passing) -> tuple[int, int]:
     """Return a key that prefers fewer one-sided failures, and then fewer disagreements."""
     pairs = [side.pair for side in list_failed_sides(candidate, passing)]
-    mutual = sum(bool(pair.first_failed and pair.second_failed) for pair in pairs)
+    mutual = sum(pair.has_contradicting_tests for pair in pairs)
     return mutual - len(pairs), -mutual
 
 
@@ -50,11 +50,14 @@ def describe_rival_tests(candidate: BallotCandidate, passing: Passing) -> str:
     return f"fails a test of {format_truncated_list(names, RIVALS_SHOWN)}"
 
 
-def count_lost_reviews(candidate: BallotCandidate, passing: Passing) -> int:
-    """Count the passing rivals that a reviewer preferred to `candidate` in both orders."""
+def count_lost_reviews(
+    candidate: BallotCandidate, passing: Passing, *, by_adviser: bool = False
+) -> int:
+    """Count the passing rivals that a reviewer, or else an adviser, preferred to `candidate`."""
     return sum(
-        side.pair.preferred == side.rival and side.rival in passing
+        side.pair.favored == side.rival and side.rival in passing
         for side in candidate.comparisons
+        if bool(side.pair.adviser) == by_adviser
     )
 
 

@@ -336,6 +336,12 @@ def _score_by_support(
     )
 
 
+def _score_by_advice(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
+    passing = index_passing(contenders)
+    keys = {item.id: -count_lost_reviews(item, passing, by_adviser=True) for item in contenders}
+    return Scores(keys, lambda item: f"behind in {format_count(-keys[item.id], 'pair review')}")
+
+
 def _estimate_accuracy(group: VoterGroup) -> int:
     """Return how often `group` was right, times 2**16, by Laplace's rule of succession."""
     return (group.right + 1) * ONE // (group.judged + 2)
@@ -550,6 +556,8 @@ _ALL_RULES = (
     ),
 )
 RULES: Mapping[str, Rule] = {rule.name: rule for rule in _ALL_RULES}
+ADVICE_RULE = Rule(name="advice", prefers="an adviser's choice", score=_score_by_advice)
+"""Not in `RULES`, because only `outcome.rank_with_advice` keeps advice from deciding anything."""
 ALIASES: Mapping[str, str] = {"calibrated": "voices"}
 """Former rule names that are still accepted."""
 DEFAULT_RULE = (

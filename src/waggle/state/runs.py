@@ -390,10 +390,11 @@ def list_rebase_runs(db: sqlite3.Connection, task: str) -> list[PlannedRun]:
     return _select_planned_runs(db, "WHERE p.task = ? AND p.refits IS NOT NULL ORDER BY p.at", task)
 
 
-def list_rebased_candidates(db: sqlite3.Connection, task: str) -> list[str]:
-    """Return the candidates of `task` that an agent was asked to rebase."""
-    rows = db.execute("SELECT refits FROM run_plan WHERE task = ? AND refits IS NOT NULL", (task,))
-    return [candidate for (candidate,) in rows]
+def list_rebases(db: sqlite3.Connection, task: str) -> list[tuple[str, str | None]]:
+    """Return each candidate of `task` that an agent was asked to rebase, with the result if any."""
+    query = """SELECT refits, candidate FROM run_plan LEFT JOIN run_end USING(task, replica, slot)
+      WHERE task = ? AND refits IS NOT NULL"""
+    return db.execute(query, (task,)).fetchall()
 
 
 def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[PlannedRun]:

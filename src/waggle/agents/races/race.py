@@ -102,6 +102,8 @@ class Race:
         """The slots of the runs to execute. If empty, all runs are executed."""
         self.judge: str | None = None
         """The agent that votes on answers, in place of the race's own clients."""
+        self.was_stopped = False
+        """Whether the user stopped the whole task while this process ran."""
         self.log_dir = space.get_run_path(task.id)
         self.unfinished: list[WaggleError] = []
         """The errors that kept runs from finishing. They do not affect the other runs."""
@@ -164,8 +166,8 @@ class Race:
                 async with asyncio.TaskGroup() as self._group:
                     for run in runs:
                         self._schedule_run(run)
-                is_stopped = not self._read_task_stops() <= earlier_stops
-                runs = [] if self.only_slots or is_stopped else self._plan_revisions()
+                self.was_stopped = not self._read_task_stops() <= earlier_stops
+                runs = [] if self.only_slots or self.was_stopped else self._plan_revisions()
             await self._baseline_task
             if self.task.body.wants_answer:
                 await self._choose_answer()

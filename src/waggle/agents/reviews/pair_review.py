@@ -1,4 +1,4 @@
-"""Ask the reviewer which of two candidates is better, when their tests do not settle it.
+"""Ask the reviewer which of two changes it prefers, and whether a defect or a choice parts them.
 
 Models favour a position in the prompt, so each pair is shown in both orders, in separate
 conversations, and only an answer that is the same in both counts.
@@ -25,7 +25,8 @@ from waggle.log.entry import Agent
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.comparisons import ASSERTION_CHARS_MAX, Comparison
 from waggle.ranking.outcome import Outcome
-from waggle.ranking.rivals import get_side
+from waggle.ranking.rivals import get_level, get_side
+from waggle.ranking.rules import index_passing
 from waggle.ranking.verdicts import format_verdict, iter_evidence_lines
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
@@ -53,12 +54,25 @@ them. Do not change any files. Which change does the task correctly? If one fail
 other, decide from the task whether the test or the change is wrong. Do not decide by style, length
 or position.
 
-Give your reason in one or two sentences. Then write the number of the better change, 1 or 2, alone
-on the last line. Write 0 if they are equally good, if both are wrong, or if you cannot tell."""
-_CHOICE = re.compile(
-    r"[\s#*_`\"']*(?:(?:answer|verdict|decision)[\s:*_]+)?(?:change )?([012])[\s*_`\"'.]*",
+Give your reason in one or two sentences. If the changes behave differently, add one of these lines:
+
+DEFECT: the input that a change gets wrong, or the place that it misses, and which change that is
+CHOICE: if the task allows both, the question that its author has to answer
+
+Then write the number of the better change, 1 or 2, alone on the last line. For a choice, that is
+the one that the author more likely wants. Write 0 if they are equally good, if both are wrong, or
+if you cannot tell."""
+_NUMBER = re.compile(
+    r"[\s#*_`\"']*(?:(?:answer|verdict|decision|choice)[\s:*_]+)?(?:change )?([012])[\s*_`\"'.]*",
     re.IGNORECASE,
 )
+_KIND = re.compile(
+    r"(?:^[ \t#*_`-]*(?i:kind[ :*_]+)?|(?<=[.!?] )[*_`]*(?=DEFECT|CHOICE))"
+    r"(?i:(defect|choice))[*_`]*(?::[*_]*| [-\u2013\u2014] |[ .\r]*$)",
+    re.MULTILINE,
+)
+"""A label that starts a line, or that starts a sentence and is in capitals."""
+_NOTHING = re.compile(r"(?:none|no|n/a|not applicable)(?: found)?\W*|-", re.IGNORECASE)
 _MENTION = re.compile(r"\bchange ([12])\b", re.IGNORECASE)
 
 Pair = tuple[BallotCandidate, BallotCandidate]
@@ -75,17 +89,29 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     rank: Callable[[], Outcome]
     """Returns the task's current ranking."""
     warn: Callable[[str], object]
+    is_adviser: bool = False
+    """Whether its preferences only order the candidates, and settle nothing."""
+
+
+class PairAnswer(Struct, frozen=True, kw_only=True):
+    """The reviewer's answer for one order of a pair."""
+
+    number: int
+    """The position of the preferred change, or 0 for neither."""
+    reason: str = ""
+    defect: str = ""
+    question: str = ""
 
 
 async def review_pairs(space: LocalSpace, task: Task, reviewer: PairReviewer) -> None:
-    """Have `reviewer` compare the leader with each candidate that it disagrees or ties with.
+    """Have `reviewer` compare the leader with each passing candidate that differs from it.
 
     A pair that got both answers is never reviewed again, even if they differ: repeating the
     question until they match would turn chance into a decision. If the reviewer fails, warn and
     stop.
     """
     for _ in range(PAIRS_MAX):
-        pair = find_pair_to_review(reviewer.rank())
+        pair = find_pair_to_review(reviewer.rank(), is_adviser=reviewer.is_adviser)
         if pair is None:
             return
         try:
@@ -98,16 +124,26 @@ async def review_pairs(space: LocalSpace, task: Task, reviewer: PairReviewer) ->
         space.commit_journal()
 
 
-def find_pair_to_review(outcome: Outcome) -> Pair | None:
-    """Return the next two candidates between which nothing has decided and nobody has reviewed."""
-    if outcome.finding.kind not in {"disagree", "tie"}:
+def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair | None:
+    """Return the next two candidates to compare. Advice does not replace a reviewer's answer."""
+    passing = index_passing(place.candidate for place in outcome.places)
+    if outcome.status != "leading" or outcome.places[0].candidate.id not in passing:
         return None
-    by_id = {place.candidate.id: place.candidate for place in outcome.places}
-    leader, *rivals = (by_id[candidate] for candidate in outcome.finding.candidates)
-    for rival in rivals:
-        side = get_side(leader, rival.id)
-        if side and not side.pair.reviewer and (side.failed or side.pair.level != "same change"):
-            return leader, rival
+    leader, *rivals = passing.values()
+    pairs = [(leader, rival) for rival in rivals]
+    if outcome.finding.kind == "disagree":
+        first, second = outcome.finding.candidates
+        pairs.insert(0, (passing[first], passing[second]))
+    covered = [leader]
+    for candidate, rival in pairs:
+        side = get_side(candidate, rival.id)
+        if side is None:
+            continue
+        is_repeat = any(get_level(rival, item) == "same change" for item in covered)
+        if side.pair.reviewer or (is_adviser and side.pair.adviser):
+            covered.append(rival)
+        elif side.failed or not is_repeat:
+            return candidate, rival
     return None
 
 
@@ -117,23 +153,56 @@ async def _review_in_both_orders(
     """Return the comparison of `pair` with the reviewer's answer added."""
     leader, rival = pair
     base = leader.base or task.body.base or ""  # one checkout for both orders, and no candidate's
-    chosen, reason = await _ask_for_choice(space, task, reviewer, base, (leader, rival))
-    chosen_again, _ = await _ask_for_choice(space, task, reviewer, base, (rival, leader))
-    is_consistent = chosen == chosen_again
-    # A secret of this device would get the entry quarantined, and the pair reviewed again.
-    keeps_reason = is_consistent and not space.scan_for_secrets(reason, place="reason")
+    answer = await _ask_for_choice(space, task, reviewer, base, (leader, rival))
+    swapped = await _ask_for_choice(space, task, reviewer, base, (rival, leader))
+    name = command_lines.resolve_agent_spec(reviewer.spec).name
+    reviewed = combine_answers(pair, answer, swapped, name, is_adviser=reviewer.is_adviser)
+
+    def clean(text: str) -> str:
+        # A secret of this device would get the entry quarantined, and the pair reviewed again.
+        if space.scan_for_secrets(text, place="reason"):
+            return single_review.DROPPED_REASON
+        return single_review.clean_reason(text)
+
     return replace(
-        next(side.pair for side in leader.comparisons if side.rival == rival.id),
-        reviewer=command_lines.resolve_agent_spec(reviewer.spec).name,
-        preferred=chosen if is_consistent else None,
-        reason=reason if keeps_reason else "",
+        reviewed,
+        reason=clean(reviewed.reason),
+        defect=clean(reviewed.defect),
+        question=clean(reviewed.question),
+    )
+
+
+def combine_answers(
+    pair: Pair, answer: PairAnswer, swapped: PairAnswer, name: str, *, is_adviser: bool
+) -> Comparison:
+    """Return the comparison of `pair` with the answers of the agent `name` for both orders.
+
+    A question in either order makes the difference a choice, because asking the person is the
+    cheaper mistake. Everything else counts only if both orders name the same candidate, or neither.
+    """
+    leader, rival = pair
+    comparison = next(side.pair for side in leader.comparisons if side.rival == rival.id)
+    chosen = (None, leader.id, rival.id)[answer.number]
+    is_consistent = chosen == (None, rival.id, leader.id)[swapped.number]
+    question = answer.question or swapped.question
+    may_settle = not is_adviser and not (question and comparison.has_contradicting_tests)
+    return replace(
+        comparison,
+        reviewer="" if is_adviser else name,
+        adviser=name if is_adviser else "",
+        preferred=chosen if is_consistent and may_settle else None,
+        advised=chosen if is_consistent and not may_settle else None,
+        prefers_neither=is_consistent and chosen is None,
+        reason=answer.reason if is_consistent else "",
+        defect=(answer.defect or swapped.defect) if is_consistent else "",
+        question=question,
     )
 
 
 async def _ask_for_choice(
     space: LocalSpace, task: Task, reviewer: PairReviewer, base: str, pair: Pair
-) -> tuple[str | None, str]:
-    """Show `pair` in its order; return the id of the chosen candidate, if any, and the reason."""
+) -> PairAnswer:
+    """Show `pair` in its order, and return the answer. Raise `failed` if there is none."""
     changes = await asyncio.to_thread(_format_changes, space.repository, pair)
     log_path = space.get_run_path(task.id, f"review-{pair[0].id[:12]}-{pair[1].id[:12]}.log")
     for directory in (reviewer.directory, os.path.dirname(log_path)):
@@ -151,21 +220,36 @@ async def _ask_for_choice(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
         ),
     )
-    number, reason = parse_choice_and_reason(answer.final_message, [item.name for item in pair])
-    if number is None or answer.process_end.exit or answer.process_end.timed_out:
+    parsed = parse_pair_answer(answer.final_message, [item.name for item in pair])
+    if parsed is None or answer.process_end.exit or answer.process_end.timed_out:
         raise single_review.build_no_decision_error(answer, log_path)
-    return pair[number - 1].id if number else None, single_review.clean_reason(reason)
+    return parsed
 
 
-def parse_choice_and_reason(message: str, names: Sequence[str]) -> tuple[int | None, str]:
-    """Return the number that ends `message` (None: there is none), and the reason before it.
+def parse_pair_answer(message: str, names: Sequence[str]) -> PairAnswer | None:
+    """Return the answer in `message`, or None if it does not end with a number.
 
-    In the reason, `names` replace the numbers of the changes, which its reader never saw.
+    In its texts, `names` replace the numbers of the changes, which their reader never saw.
     """
+
+    def insert_names(text: str) -> str:
+        return " ".join(_MENTION.sub(lambda match: names[int(match[1]) - 1], text).split())
+
     before, _, last_line = message.strip().removesuffix("\n```").rpartition("\n")
-    choice = _CHOICE.fullmatch(last_line)
-    reason = _MENTION.sub(lambda match: names[int(match[1]) - 1], before.removesuffix("```"))
-    return int(choice[1]) if choice else None, " ".join(reason.split())
+    number = _NUMBER.fullmatch(last_line)
+    if number is None:
+        return None
+    reason, *labelled = _KIND.split(before.replace("```", ""))
+    texts = {}
+    for kind, text in zip(labelled[::2], map(str.strip, labelled[1::2]), strict=True):
+        if not _NOTHING.fullmatch(text) and not _NUMBER.fullmatch(text):
+            texts[kind.lower()] = insert_names(text or reason) or "(no details given)"
+    return PairAnswer(
+        number=int(number[1]),
+        reason=insert_names(reason),
+        defect=texts.get("defect", ""),
+        question=texts.get("choice", ""),
+    )
 
 
 def _format_changes(repository: Repository, pair: Pair) -> str:

@@ -4,6 +4,7 @@ race             the `race` command
 request          its options, and the task that they create
 launch           starts a race for `race`, `remark` and `answer`
 broker_launcher  lets sandboxed agents reach waggle
+review           has an agent compare the candidates and grade the leader
 output           the result of a race and its summary
 stop             the `stop` command
 message          writes a message or a stop for a task's agents, and waits for them

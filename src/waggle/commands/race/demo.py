@@ -17,12 +17,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.events import Event
+from waggle.agents.reviews.pair_review import review_pairs
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.commands.race import demo_clones
 from waggle.commands.race.output import RaceResult
-from waggle.commands.race.race import race, review_race
+from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
+from waggle.commands.race.review import build_pair_reviewer
 from waggle.commands.results.apply import apply
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.verdict_text import format_finding, format_label
@@ -262,7 +264,9 @@ def demo(
         first = _run_race(demo_context, request)
         phases.emit_phase_heading(4, first.task)
         judge = _build_judge_command(_find_examples_dir())
-        review_race(demo_context, demo_context.resolve_task(first.task), judge)
+        task = demo_context.resolve_task(first.task)
+        reviewer = build_pair_reviewer(demo_context, task, judge)
+        demo_context.run_async(review_pairs(demo_context.space, task, reviewer))
         result = _run_race(demo_context, RaceRequest(resume=True, task=first.task))
         phases.emit_phase_heading(5, result.task)
         applied = apply(demo_context, result.task).paths if result.winner else []

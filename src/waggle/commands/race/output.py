@@ -36,6 +36,7 @@ from waggle.commands.verdict_text import (
     format_label,
     format_reason,
 )
+from waggle.ranking.briefings import Briefing
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status
@@ -113,6 +114,8 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """Whether the candidates agree, one is better, or they disagree, with the evidence."""
     answers: TaskAnswers | None = None
     """The texts and the votes on them, if the task asks for an answer."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about the winner."""
 
 
 def format_race(result: RaceResult) -> Iterator[str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -15,10 +14,7 @@ from waggle.agents import acp, command_lines
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
-from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
-from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
-from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.clients import CLIENTS
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store
@@ -33,9 +29,9 @@ from waggle.commands.race.request import (
     require_runnable_agent,
     save_request,
 )
+from waggle.commands.race.review import describe_open_choice, rank_race, review_race
 from waggle.commands.results import choose, last_shown
 from waggle.commands.results.question import QuestionShape, ask_questions
-from waggle.commands.task_tests import build_task_suite
 from waggle.commands.tasks.output import build_claim_release
 from waggle.commands.test_config import collect_test_options, warn_about_unused_settings
 from waggle.commands.test_detection import announce_unrun_checks
@@ -46,7 +42,6 @@ from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
-from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baselines import has_baseline
@@ -75,10 +70,15 @@ class ClientList(Struct, frozen=True, kw_only=True):
 
 
 def _conclude_race(
-    context: Context, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
+    context: Context,
+    request: RaceRequest,
+    touched: list[str],
+    race: Race,
+    questions: list[QuestionShape],
 ) -> RaceResult:
     """Return the result of a race. If it has no winner and no pending run, release its task."""
-    outcome = leaderboard.rank_candidates(context.space, task.id)
+    task = race.task
+    outcome = rank_race(context.space, task, request)
     choice = choose.build_ranking_model(context, task, outcome)
     finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     winner = outcome.winner
@@ -116,6 +116,7 @@ def _conclude_race(
         choice=choice,
         answers=choice.answers,
         finding=outcome.finding,
+        briefing=leaderboard.load_briefing(context.space, winner.id if winner else None),
         passed=winner is not None
         and bool(winner.checks.passed)
         and not winner.checks.failed
@@ -191,11 +192,18 @@ def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
 def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     """Run several agents on one task and rank their changes.
 
-    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. With
+    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. One
+    of the agents, if it is a known client, compares the passing changes and grades the leader. With
     --answer, they answer in text and then vote on the answers.
     """
     if request.list_agents:
         return _list_clients()
+    if request.judge and request.no_reviewer:
+        raise WaggleError(
+            "usage",
+            "--judge and --no-reviewer cannot be used together; nothing was started",
+            "Pass only one of them.",
+        )
     if request.judge:
         require_runnable_agent(context, [request.judge])
     ensure_store(context)
@@ -223,9 +231,9 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
                 context, task, get_race_dir(context.worktrees_dir, context.space, task)
             )
         raise
-    questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
+    questions = _ask_questions_and_review(context, running_race, request)
     running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
-    result = _conclude_race(context, task, touched, running_race, questions)
+    result = _conclude_race(context, request, touched, running_race, questions)
     if not request.land:
         return result
     return _land_winner(context, task, result, config.options, running_race.settings)
@@ -249,16 +257,17 @@ def _land_winner(
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.commands.landing.land import land_race_candidate
 
-    reason, finding = None, leaderboard.rank_candidates(context.space, task.id).finding
-    if finding.needs_person:
-        reason = finding.line
+    outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
+    open_choice = describe_open_choice(outcome)
+    if outcome.finding.needs_person:
+        reason = open_choice
     elif result.winner is None or not result.passed:
         reason = "no candidate passed all tests"
     elif list_uncompared_pairs(context.space, task.id):
         resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
         reason = f"the candidates were not compared; `{resume}` tries again"
-    elif result.equals and finding.kind not in {"better", "disagree"}:
-        reason = f"{result.equals} different candidates pass all tests"
+    elif open_choice:
+        reason = open_choice
     else:
         pending = settings.slow_commands
         if result.winner.verdict and len(result.winner.verdict.commands) < len(
@@ -289,43 +298,28 @@ def _discard_unstarted_race(context: Context, task: Task, directory: str) -> Non
         run_dirs.remove_run_dir(directory)
 
 
-def _ask_tiebreak_questions(
-    context: Context, task: Task, test_env: TestEnvironment, judge: str | None
+def _ask_questions_and_review(
+    context: Context, race: Race, request: RaceRequest
 ) -> list[QuestionShape]:
-    """Ask questions to break a tie, then let `judge` review what is left.
+    """Ask questions to break a tie, then have the candidates reviewed.
 
     If this is interrupted, the race's result still stands.
     """
+    task = race.task
     questions: list[QuestionShape] = []
     if task.body.wants_answer:  # the race has held the vote
         return questions
     try:
-        try:
-            if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
-                questions.extend(ask_questions(context, task, test_env, judge))
-        except WaggleError as error:
-            context.emit("warning", error.message, task.id)
-        if judge:
-            review_race(context, task, judge)
+        if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
+            questions.extend(ask_questions(context, task, race.test_env, request.judge))
+    except WaggleError as error:
+        context.emit("warning", error.message, task.id)
     except (KeyboardInterrupt, asyncio.CancelledError):
         message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
         context.emit("warning", message, task.id)
+        return questions
+    review_race(context, race, request)
     return questions
-
-
-def review_race(context: Context, task: Task, judge: str) -> None:
-    """Have the agent `judge` compare the candidates of a race that disagree or are tied."""
-    directory = get_race_dir(context.worktrees_dir, context.space, task)
-    suite = build_task_suite(context, task, os.path.join(directory, ENVIRONMENTS_DIR))
-    reviewer = PairReviewer(
-        spec=anchor_command_paths(judge, context.repository, task.body.base or "", context.cwd),
-        by=context.agent,
-        environments=suite.environments,
-        directory=directory,
-        rank=lambda: leaderboard.rank_candidates(context.space, task.id),
-        warn=lambda message: context.emit("warning", message, task.id),
-    )
-    asyncio.run(review_pairs(context.space, task, reviewer))
 
 
 def _list_clients() -> ClientList:

@@ -122,6 +122,9 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = False
     list_agents: Annotated[bool, opt("list the known clients and exit")] = False
     answer: add.AnswerOpt = False
+    no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
+        False
+    )
 
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
@@ -429,6 +432,8 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     saved = read_saved_file(path, dict[str, Any], "resume the race with its options") or {}
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
     original = RaceRequest(**{**saved, **lists})
+    if request.judge or request.no_reviewer:  # each replaces the other
+        original = msgspec.structs.replace(original, judge=None, no_reviewer=False)
     return msgspec.structs.replace(original, **_drop_defaults(msgspec.structs.asdict(request)))
 
 

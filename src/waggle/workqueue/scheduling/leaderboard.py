@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Collection
+from functools import partial
 
 import msgspec
 
@@ -22,7 +23,7 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
 from waggle.state.forge import read_revision_runs
-from waggle.state.runs import list_race_tasks, list_rebased_candidates
+from waggle.state.runs import list_race_tasks, list_rebases
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.state.voters import count_deciding_votes, get_task_rule
 from waggle.utils.ids import get_writer_replica
@@ -115,8 +116,10 @@ def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
 def rank_among(
     space: LocalSpace, task: str, among: Collection[str], *, with_track_records: bool = True
 ) -> Outcome:
-    """Rank only the candidates `among`, whichever of them is on the integration branch."""
-    return rank_candidates(space, task, with_track_records=with_track_records, among=among)
+    """Rank only the candidates `among`, ignoring advice and which of them is on the branch."""
+    return rank_candidates(
+        space, task, with_track_records=with_track_records, with_advice=False, among=among
+    )
 
 
 def find_leader(
@@ -138,6 +141,7 @@ def rank_candidates(
     rule: str | None = None,
     *,
     with_track_records: bool = True,
+    with_advice: bool = True,
     among: Collection[str] | None = None,
 ) -> Outcome:
     """Rank a task's candidates by `rule`, or else by the task's rule or the default.
@@ -172,9 +176,14 @@ def rank_candidates(
         on_branch = None
         if not rule and among is None and len(task_ballot.candidates) > 1:
             on_branch = find_accepted_candidate(space.store_dir, stored_task.id)
-        ranked = outcome.rank_candidates(
-            task_ballot, stages, first_approvals=approvals, forked=forked, on_branch=on_branch
+        rank = partial(
+            outcome.rank_candidates,
+            task_ballot,
+            first_approvals=approvals,
+            forked=forked,
+            on_branch=on_branch,
         )
+        ranked = outcome.rank_with_advice(rank, stages) if with_advice else rank(stages)
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
 
 
@@ -189,10 +198,18 @@ def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> 
         return RankingFinding()
     ranked = rank_candidates(space, task)
     revisions = read_revision_runs(db, get_trusted_replicas(db, space.replica)).values()
-    replaced = {*list_rebased_candidates(db, task), *(item.candidate for item in revisions)}
+    rebases = list_rebases(db, task)
+    originals = {result: original for original, result in rebases if result}
+    replaced = {*(original for original, _ in rebases), *(item.candidate for item in revisions)}
     ids = {place.candidate.id for place in ranked.places}
-    if candidate and (among := ids - (replaced - {candidate})) != ids:
+    shown = candidate or (ranked.winner.id if ranked.winner else None)
+    if (candidate or shown in originals) and (among := ids - (replaced - {shown})) != ids:
         ranked = rank_among(space, task, among)
+        is_compared = any(
+            side.rival == shown for place in ranked.places for side in place.candidate.comparisons
+        )
+        if not is_compared and not ranked.finding.needs_person:
+            return _load_finding_before_rebase(space, task, shown, among, originals)
     finding = ranked.finding
     is_other = ranked.places and candidate not in {None, ranked.places[0].candidate.id}
     return msgspec.structs.replace(
@@ -200,6 +217,24 @@ def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> 
         line="" if finding.kind == "none" else finding.line,
         level=None if is_other and finding.kind != "disagree" else finding.level,
     )
+
+
+def _load_finding_before_rebase(
+    space: LocalSpace, task: str, candidate: str | None, among: set[str], originals: dict[str, str]
+) -> RankingFinding:
+    """Return the finding by which the first version of `candidate` won, or else an empty one.
+
+    `originals` maps the result of each rebase to the version before it.
+    """
+    original = candidate or ""
+    for _ in originals:
+        original = originals.get(original, original)
+    ranked = rank_among(space, task, (among - {candidate}) | {original})
+    finding = ranked.finding
+    has_won = ranked.winner and ranked.winner.id == original and not finding.needs_person
+    if original == candidate or not has_won or finding.kind == "none":
+        return RankingFinding()
+    return msgspec.structs.replace(finding, line=f"{finding.line} (before the rebase)")
 
 
 def load_briefing(space: LocalSpace, candidate: str | None) -> Briefing:
