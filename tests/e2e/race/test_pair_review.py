@@ -1,10 +1,11 @@
-"""`race --judge` on two candidates that fail each other's tests."""
+"""The reviewer of a race: one that `--judge` names, and the default one that only advises."""
 
 from __future__ import annotations
 
+import os
 import sys
 
-from tests.support.race.workspace import Workspace
+from tests.support.race.workspace import FIX, TEST, Workspace
 
 AGENT = """\
 open('shares.py', 'w').write('def half(total):\\n    return {body}\\n# Change 3\\n')
@@ -24,9 +25,35 @@ print(1 if "(total + 1)" in changes[0] else 2)
 BIASED = "import sys\nprint(1 if 'Compare two' in sys.stdin.read() else 'no idea')"
 
 
-def run_race(workspace: Workspace, judge: str) -> dict:
+CLIENT = """\
+import json, sys
+asked = sys.stdin.read() + " ".join(sys.argv)
+text = "Done."
+if "Compare two" in asked:
+    is_first = "total // 2" in asked.partition("\\n# Change 2")[0]
+    text = "DEFECT: half(5) is too much.\\n" + ("1" if is_first else "2")
+elif "Review a change" in asked:
+    text = {review!r}
+else:
+    exec({work!r})
+print(json.dumps(dict(type="result", subtype="success", result=text)))
+"""
+
+
+def install_client(workspace: Workspace, work: str, review: str) -> None:
+    path = workspace.agents / "claude"
+    path.write_text(f"#!{sys.executable}\n{CLIENT.format(work=work, review=review)}")
+    path.chmod(0o755)
+    workspace.env["PATH"] = f"{workspace.agents}{os.pathsep}{workspace.env['PATH']}"
+
+
+def commit_project(workspace: Workspace) -> None:
     test = "from shares import half\ndef test_even():\n    assert half(4) == 2\n"
     workspace.commit({"shares.py": "half = None\n", "tests/test_even.py": test, "conftest.py": ""})
+
+
+def run_race(workspace: Workspace, judge: str) -> dict:
+    commit_project(workspace)
     sources = {
         "downward": AGENT.format(body="total // 2", value=2),
         "upward": AGENT.format(body="(total + 1) // 2", value=3),
@@ -46,7 +73,9 @@ def test_a_consistent_answer_settles_it_after_a_failed_review(workspace: Workspa
     finding = result["choice"]["finding"]
     assert (result["winner"]["author"], finding["needs_person"]) == ("upward", False)
     assert finding["review_reason"] == "It rounds up."
-    assert [entry["name"] for entry in workspace.entries("ask.end")].count("reviewer") == 3
+    assert [entry["name"] for entry in workspace.entries("ask.end")].count(
+        "reviewer"
+    ) == 3 + 2  # pairs, grades
 
 
 def test_a_preference_for_a_position_settles_nothing_and_is_asked_once(
@@ -57,4 +86,43 @@ def test_a_preference_for_a_position_settles_nothing_and_is_asked_once(
         "finding"
     ]
     assert (finding["kind"], finding["needs_person"]) == ("disagree", True)
-    assert [entry["name"] for entry in workspace.entries("ask.end")].count("reviewer") == 2
+    assert [entry["name"] for entry in workspace.entries("ask.end")].count(
+        "reviewer"
+    ) == 2 + 2  # pairs, grades
+
+
+def test_the_default_reviewer_orders_and_doubts_but_decides_nothing(workspace: Workspace) -> None:
+    commit_project(workspace)
+    work = "open('shares.py', 'w').write('def half(total):\\n    return total // 2\\n')"
+    install_client(workspace, work, "It loses a cent.\nRISK: low\nREJECT")
+    upward = workspace.write_agent(
+        "upward", AGENT.format(body="(total + 1) // 2", value=3).rpartition("open(")[0]
+    )
+    test = f"{sys.executable} -m pytest -q"
+    raced = workspace.race("--agent", "claude", "--agent", upward, "--test", test)
+    assert any("--no-reviewer" in event.get("message", "") for event in raced.events)
+    assert (raced.result["winner"]["author"], raced.result["passed"]) == ("claude", True)
+    review = raced.result["briefing"]["review"]
+    assert (review["decision"], review["risk"]) == ("graded", "high")
+    assert not any(entry.get("preferred") for entry in workspace.entries("candidate.compare"))
+
+    resume = ("race", "--resume", "--task", raced.result["task"])
+    text = workspace.waggle(*resume).out
+    print(text)
+    assert "would reject it. It loses a cent." in text
+    assert "half(5) is too much." in text
+    assert len(workspace.entries("ask.end")) == 3
+    landed = workspace.waggle(*resume, "--land", "--json")
+    assert (landed.status, landed.result["winner"]["author"]) == (0, "upward")
+    assert workspace.json("choose", raced.result["task"])["winner"]["author"] == "upward"
+
+
+def test_no_reviewer_is_kept_and_a_failed_review_only_warns(workspace: Workspace) -> None:
+    install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "No idea.")
+    options = ("--agent", "claude", "--test", TEST)
+    task = workspace.race(*options, "--no-reviewer").result["task"]
+    assert workspace.waggle("race", "--resume", "--task", task).status == 0
+    assert not workspace.entries("ask.end")
+    raced = workspace.race(*options, "--land")
+    assert raced.result["landed"]
+    assert "the leader was not graded" in raced.out

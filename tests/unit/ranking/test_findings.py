@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import combinations
 
 import pytest
@@ -13,7 +14,7 @@ from tests.unit.ranking.test_outcome import FAILED, PASSED, make_candidate, make
 from waggle.ranking.ballot import Ballot, CheckSummary
 from waggle.ranking.comparisons import Comparison, FailedTest, split_into_sides
 from waggle.ranking.findings import RankingFinding
-from waggle.ranking.outcome import Outcome, parse_rule_expression, rank_candidates
+from waggle.ranking.outcome import Outcome, parse_rule_expression, rank_candidates, rank_with_advice
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.track_records import VoterGroup
 from waggle.ranking.verdicts import Verdict
@@ -56,7 +57,10 @@ def rank(pairs: list[Comparison], changes: Changes, task: str = "t") -> Outcome:
         for name in sorted({*sides, *changes})
     )
     rulings = tuple(make_ruling(item.id) for item in candidates if item.ruled == 1)
-    return rank_candidates(Ballot(task, candidates, rulings), parse_rule_expression(DEFAULT_RULE))
+    return rank_with_advice(
+        partial(rank_candidates, Ballot(task, candidates, rulings)),
+        parse_rule_expression(DEFAULT_RULE),
+    )
 
 
 BOTH_FAIL = "a and b disagree: a fails b's test test_b, and b fails a's test test_a"
@@ -68,8 +72,8 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
     ([compare("ab", "similar", first_ran=0)], {}, "tie", False, "at random to break the tie"),
     ([compare("ab", "same change")], {"b": {"group": VoterGroup("model:a")}}, "tie", False, "tie"),
     ([compare("ab", obstacle="the setup failed")], {}, "tie", False, "could not be run on each"),
-    ([compare("ab", "same change", "b")], {}, "better", False, "a is better: b fails a's test"),
-    ([compare("ab", fails="b")], {"b": VERIFIED}, "better", False, "a is better"),
+    ([compare("ab", "same change", "b")], {}, "better", False, "a ranks first: b fails a's test"),
+    ([compare("ab", fails="b")], {"b": VERIFIED}, "better", False, "a ranks first"),
     ([compare("ab", fails="b")], {"a": {"flags": ("x",)}}, "disagree", True, "b and a disagree"),
     ([compare("ab", fails="ab")], {"a": VERIFIED}, "disagree", True, BOTH_FAIL),
     ([compare("ab", fails="ab")], {"a": {"votes": (make_tally(3),)}}, "disagree", True, BOTH_FAIL),
@@ -81,11 +85,27 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         False,
         f"{BOTH_FAIL}; the reviewer r preferred a in both orders",
     ),
+    ([compare("ab", adviser="r", advised="b")], {"a": VERIFIED}, "tie", False, "b ranks first on"),
+    ([compare("ab", "similar", adviser="r", advised="b")], {}, "agree", False, "r preferred b"),
+    ([compare("ab", fails="b", adviser="r", advised="b")], {}, "disagree", True, "b and a dis"),
+    (
+        [compare("ab", fails="b", adviser="r", advised="a")],
+        {"a": {"flags": ("x",)}},
+        "disagree",
+        True,
+        "r preferred a",
+    ),
     ([compare("ab", fails="ab")], {"b": {"ruled": 1}}, "none", False, "The operator chose it"),
     ([compare("ab", fails="ab")], {"b": {"rejected": ""}}, "none", False, "not rejected"),
     ([compare("ab", fails="ab")], {"b": {"checks": FAILED}}, "better", False, "a leads with"),
     ([compare("ab", fails="ab")], {"c": {}}, "disagree", True, "disagree"),
-    ([compare("ab", fails="ab"), compare("ac"), compare("bc")], {}, "better", False, "c is better"),
+    (
+        [compare("ab", fails="ab"), compare("ac"), compare("bc")],
+        {},
+        "better",
+        False,
+        "c ranks first",
+    ),
     (
         [compare("ab", "same change"), compare("ac"), compare("bc")],
         {"a": VERIFIED, "c": VERIFIED},
@@ -98,7 +118,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         {},
         "better",
         False,
-        "c is better",
+        "c ranks first",
     ),
     (
         [compare("ab", "different files"), compare("ac"), compare("bc")],
@@ -112,9 +132,9 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
     (
         [],
         {"a": {"verdict": replace(UPDATE, approved_by="r")}, "b": BREAKS},
-        "outdated_test",
+        "better",
         False,
-        OUTDATED,
+        "a leads with",
     ),
     ([], {"a": BREAKS, "b": {**BREAKS, "group": VoterGroup("model:a")}}, "none", False, "No cand"),
     (
@@ -172,6 +192,16 @@ def races(draw: st.DrawFn) -> tuple[list[Comparison], Changes]:
     ]
     traits = [{}, VERIFIED, {"flags": ("x",)}, {"votes": (make_tally(1),)}, {"checks": FAILED}]
     return pairs, {name: draw(st.sampled_from(traits)) for name in names}
+
+
+@given(races())
+def test_advice_settles_nothing(race: tuple[list[Comparison], Changes]) -> None:
+    pairs, changes = race
+    plain = rank([replace(pair, preferred=None) for pair in pairs], changes)
+    advice = [replace(pair, preferred=None, adviser="r", advised=pair.preferred) for pair in pairs]
+    advised = rank(advice, changes)
+    assert advised.finding.needs_person or not plain.finding.needs_person
+    assert advised.places[0].candidate.checks == plain.places[0].candidate.checks
 
 
 @given(races())

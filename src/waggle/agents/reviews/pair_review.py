@@ -134,15 +134,18 @@ def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair |
     if outcome.finding.kind == "disagree":
         first, second = outcome.finding.candidates
         pairs.insert(0, (passing[first], passing[second]))
-    covered = [leader]
+    answered = {
+        (candidate.id, side.rival)
+        for candidate in passing.values()
+        for side in candidate.comparisons
+        if side.pair.reviewer or (is_adviser and side.pair.adviser)
+    }
+    covered = [leader, *(rival for rival in rivals if (leader.id, rival.id) in answered)]
     for candidate, rival in pairs:
         side = get_side(candidate, rival.id)
-        if side is None:
+        if side is None or (candidate.id, rival.id) in answered:
             continue
-        is_repeat = any(get_level(rival, item) == "same change" for item in covered)
-        if side.pair.reviewer or (is_adviser and side.pair.adviser):
-            covered.append(rival)
-        elif side.failed or not is_repeat:
+        if side.failed or all(get_level(rival, item) != "same change" for item in covered):
             return candidate, rival
     return None
 
