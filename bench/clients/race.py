@@ -86,7 +86,7 @@ def create_sample_project(directory: Path, programs: Path, model: str) -> Sample
 
 def measure_repair(client: str, sample: SampleProject, *options: str) -> RepairResult:
     """Race a client on the bug and return the results."""
-    tests = ("--test", TEST, "--test", OTHER_TEST)
+    tests = ("--test", TEST, "--test", OTHER_TEST, "--no-reviewer")
     completed = sample.waggle("race", PROMPT, "--agent", client, *tests, *options, "--json")
     events = [json.loads(line) for line in completed.stdout.splitlines()]
     result: dict[str, Any] = events[-1]
@@ -110,7 +110,7 @@ def measure_resume(client: str, sample: SampleProject, model: ScriptedModel) -> 
     Return None for a client that sends no tools to its model, because it cannot be paused.
     """
     model.pause()
-    args = ("race", PROMPT, "--agent", client, "--test", TEST)
+    args = ("race", PROMPT, "--agent", client, "--test", TEST, "--no-reviewer")
     race = subprocess.Popen(
         [sys.executable, "-m", "waggle", *args],
         cwd=sample.project,

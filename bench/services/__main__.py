@@ -122,7 +122,7 @@ def measure_cost(directory: Path) -> list[str]:
 
 def run_race(repo_dir: Path, *options: str, **env: str) -> dict[str, Any]:
     """Race on the discount field and return the result, whether or not a candidate passed."""
-    argv = [str(WAGGLE), "race", "Add a discount field", *options, "--json"]
+    argv = [str(WAGGLE), "race", "Add a discount field", *options, "--no-reviewer", "--json"]
     process = subprocess.run(
         argv, cwd=repo_dir, env={**os.environ, **env}, capture_output=True, text=True, check=False
     )

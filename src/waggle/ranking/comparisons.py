@@ -43,7 +43,7 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
         "defect",
         "question",
     )
-    REFS: ClassVar[tuple[str, ...]] = ("first", "second", "preferred", "advised")
+    REFS: ClassVar[tuple[str, ...]] = ("first", "second", "preferred", "suggested")
     first: Id
     second: Id
     level: AgreementLevel
@@ -65,9 +65,9 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The candidate that the reviewer chose in both orders, if any."""
     reason: ShortText = ""
     """The reviewer's reason."""
-    adviser: ShortText = ""
+    adviser: ShortText = msgspec.field(default="", name="suggested_by")  # must sort after `at`
     """Replaces `reviewer` for an agent that may only order the candidates."""
-    advised: Id | None = None
+    suggested: Id | None = None
     """Replaces `preferred` for a preference that settles nothing. Versions before 0.7 ignore it."""
     prefers_neither: bool = False
     """Whether the answer was 0 in both orders."""
@@ -83,7 +83,7 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     @property
     def favored(self) -> str | None:
         """The candidate that was chosen in both orders, whether or not that settles anything."""
-        return self.preferred or self.advised
+        return self.preferred or self.suggested
 
     @property
     def has_contradicting_tests(self) -> bool:

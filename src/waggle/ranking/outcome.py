@@ -225,8 +225,6 @@ def rank_with_advice(
     for a person, and never replaces the winner with a candidate that has other test results.
     """
     plain = rank(stages)
-    if not any(side.pair.adviser for place in plain.places for side in place.candidate.comparisons):
-        return plain
     earlier = [n for n, stage in enumerate(stages, 1) if stage.rule.name in {"support", "trust"}]
     position = max(earlier, default=len(stages))
     advised = rank((*stages[:position], Stage(ADVICE_RULE, 0), *stages[position:]))

@@ -76,6 +76,8 @@ def test_winner_rebases_alone_in_its_conversation(project):
     assert f"-{winner}" in since
     assert "compar" not in project.output.lower()
     assert project.git("show", "waggle/next:notes.md").strip() == "run-3"
+    (task,) = project.json("task", "list", "--all")["tasks"]
+    assert project.json("show", task["id"])["finding"]["line"].endswith("(before the rebase)")
 
 
 def test_markers_fail_the_rebase_and_its_retry(project):

@@ -85,11 +85,17 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         False,
         f"{BOTH_FAIL}; the reviewer r preferred a in both orders",
     ),
-    ([compare("ab", adviser="r", advised="b")], {"a": VERIFIED}, "tie", False, "b ranks first on"),
-    ([compare("ab", "similar", adviser="r", advised="b")], {}, "agree", False, "r preferred b"),
-    ([compare("ab", fails="b", adviser="r", advised="b")], {}, "disagree", True, "b and a dis"),
     (
-        [compare("ab", fails="b", adviser="r", advised="a")],
+        [compare("ab", adviser="r", suggested="b")],
+        {"a": VERIFIED},
+        "tie",
+        False,
+        "b ranks first on",
+    ),
+    ([compare("ab", "similar", adviser="r", suggested="b")], {}, "agree", False, "r preferred b"),
+    ([compare("ab", fails="b", adviser="r", suggested="b")], {}, "disagree", True, "b and a dis"),
+    (
+        [compare("ab", fails="b", adviser="r", suggested="a")],
         {"a": {"flags": ("x",)}},
         "disagree",
         True,
@@ -198,7 +204,9 @@ def races(draw: st.DrawFn) -> tuple[list[Comparison], Changes]:
 def test_advice_settles_nothing(race: tuple[list[Comparison], Changes]) -> None:
     pairs, changes = race
     plain = rank([replace(pair, preferred=None) for pair in pairs], changes)
-    advice = [replace(pair, preferred=None, adviser="r", advised=pair.preferred) for pair in pairs]
+    advice = [
+        replace(pair, preferred=None, adviser="r", suggested=pair.preferred) for pair in pairs
+    ]
     advised = rank(advice, changes)
     assert advised.finding.needs_person or not plain.finding.needs_person
     assert advised.places[0].candidate.checks == plain.places[0].candidate.checks

@@ -194,7 +194,7 @@ def combine_answers(
         reviewer="" if is_adviser else name,
         adviser=name if is_adviser else "",
         preferred=chosen if is_consistent and may_settle else None,
-        advised=chosen if is_consistent and not may_settle else None,
+        suggested=chosen if is_consistent and not may_settle else None,
         prefers_neither=is_consistent and chosen is None,
         reason=answer.reason if is_consistent else "",
         defect=(answer.defect or swapped.defect) if is_consistent else "",

@@ -22,6 +22,7 @@ from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
+from waggle.state.branch import read_landing_records
 from waggle.state.forge import read_revision_runs
 from waggle.state.runs import list_race_tasks, list_rebases
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
@@ -183,8 +184,22 @@ def rank_candidates(
             forked=forked,
             on_branch=on_branch,
         )
-        ranked = outcome.rank_with_advice(rank, stages) if with_advice else rank(stages)
+        if with_advice and _has_open_advice(space, db, task_ballot):
+            ranked = outcome.rank_with_advice(rank, stages)
+        else:
+            ranked = rank(stages)
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
+
+
+def _has_open_advice(space: LocalSpace, db: sqlite3.Connection, task_ballot: Ballot) -> bool:
+    """Return whether an adviser compared candidates, none of which has landed since."""
+    ids = [
+        item.id for item in task_ballot.candidates for side in item.comparisons if side.pair.adviser
+    ]
+    if not ids:
+        return False
+    landings = read_landing_records(db, get_trusted_replicas(db, space.replica), candidates=ids)
+    return not any(landings.values())
 
 
 def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:

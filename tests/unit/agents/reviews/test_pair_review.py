@@ -84,7 +84,7 @@ def test_only_a_choice_with_contradicting_tests_waits(
 
 def test_the_same_change_is_compared_once_but_a_judge_follows_an_adviser() -> None:
     assert find_pair_to_review(rank([compare("ab", "same change")], {})) is None
-    pairs = [compare("ab", adviser="r", advised="a"), compare("ac"), compare("bc", "same change")]
+    pairs = [compare("ab", adviser="r", suggested="a"), compare("ac"), compare("bc", "same change")]
     outcome = rank(pairs, {"a": {"votes": (make_tally(3),)}})
     assert find_pair_to_review(outcome, is_adviser=True) is None
     assert find_pair_to_review(outcome) is not None
