@@ -57,7 +57,7 @@ def test_a_client_resumes_its_conversation_and_each_turn_is_billed_once(
     workspace: Workspace,
 ) -> None:
     install_client(workspace)
-    raced = workspace.race("--agent", "claude", "--test", TEST, status=10)
+    raced = workspace.race("--agent", "claude", "--no-reviewer", "--test", TEST, status=10)
     task = raced.result["task"]
     assert f"`waggle answer {task[:8]}" in raced.get_run()["note"]
     kinds = [entry["kind"] for entry in reversed(workspace.json("log", "--limit", "0")["entries"])]

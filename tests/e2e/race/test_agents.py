@@ -312,7 +312,7 @@ def test_agent_cannot_claim_another_models_identity_in_its_output(workspace: Wor
     program.write_text(f"#!/bin/sh\necho '{init_event}'\necho 1 > calc.py\n")
     program.chmod(0o755)
     workspace.env["PATH"] = f"{workspace.agents}:{workspace.env['PATH']}"
-    outcome = workspace.race("--agent", "claude")
+    outcome = workspace.race("--agent", "claude", "--no-reviewer")
     assert outcome.get_run()["model"] == "always-right", "the reported model is shown"
     (candidate,) = workspace.entries("candidate.publish")
     assert "model" not in candidate["by"]

@@ -101,7 +101,7 @@ def test_a_proxy_in_claudes_settings_is_used_from_outside(workspace: Workspace) 
     with run_web_server() as upstream:
         env = {"http_proxy": f"http://127.0.0.1:{upstream.port}", "no_proxy": "localhost"}
         (home / ".claude/settings.json").write_text(json.dumps({"env": env}))
-        workspace.race("--agent", "claude", "--test", TEST, "--network", "a.test")
+        workspace.race("--agent", "claude", "--no-reviewer", "--test", TEST, "--network", "a.test")
     assert upstream.lines == ["GET http://a.test/"]
 
 

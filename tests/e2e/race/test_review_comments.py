@@ -45,7 +45,7 @@ RENAME = "good, but name it right RUN open('calc.py', 'a').write('total = add\\n
 
 def test_candidate_returns_to_its_agent_with_the_conversation(workspace: Workspace) -> None:
     install_client(workspace)
-    first = workspace.race("--agent", "claude", "--test", TEST).result["winner"]
+    first = workspace.race("--agent", "claude", "--no-reviewer", "--test", TEST).result["winner"]
     outcome = workspace.waggle("remark", "claude", RENAME, "--at", "calc.py:2", "--json")
     assert outcome.status == 0, outcome
     revision = outcome.result
@@ -65,7 +65,7 @@ def test_candidate_returns_to_its_agent_with_the_conversation(workspace: Workspa
 def test_client_that_lost_its_conversation_starts_over(workspace: Workspace) -> None:
     """It receives everything that it has forgotten."""
     install_client(workspace)
-    workspace.race("--agent", "claude", "--test", TEST)
+    workspace.race("--agent", "claude", "--no-reviewer", "--test", TEST)
     for session_file in workspace.repo_root.glob(
         ".git/waggle/runs/*/run-1.conversation/home/.claude/projects/here/*"
     ):
