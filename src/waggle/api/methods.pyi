@@ -124,6 +124,7 @@ class RaceOptions(TypedDict, total=False):
     judge: str | None
     land: bool
     answer: bool
+    no_reviewer: bool
 
 class _Effects:
     def __call__(

@@ -23,7 +23,13 @@ def write_acp_agent(workspace: Workspace, scenario: str) -> str:
 
 def race(workspace: Workspace, scenario: str, *options: str, status: int = 0) -> CommandOutcome:
     return workspace.race(
-        "--agent", write_acp_agent(workspace, scenario), "--test", TEST, *options, status=status
+        "--agent",
+        write_acp_agent(workspace, scenario),
+        "--test",
+        TEST,
+        "--no-reviewer",
+        *options,
+        status=status,
     )
 
 
@@ -83,7 +89,9 @@ def test_turn_is_canceled_before_the_agent_is_killed(
 
 def test_conversation_is_resumed_after_a_kill(workspace: Workspace) -> None:
     agent = write_acp_agent(workspace, "remembers")
-    started = workspace.start("race", "make it add", "--agent", agent, "--test", TEST)
+    started = workspace.start(
+        "race", "make it add", "--no-reviewer", "--agent", agent, "--test", TEST
+    )
     started.wait_for_event("checkpoint")
     wait_until(lambda: '"says"' in _read_agent_log(workspace), "its message is logged")
     started.process.kill()

@@ -62,7 +62,9 @@ def test_client_gets_its_configuration_and_tests_do_not(workspace: Workspace) ->
     (workspace.repo_root / ".claude/notes.md").write_text("")
     (workspace.repo_root / "pkg/draft.txt").write_text("")
     test += " && ! grep -rq private-toke[n] .claude pkg .mcp.json"
-    outcome = workspace.race("--agent", "claude", "--no-reviewer", "--test", f"{test} && grep -q + calc.py")
+    outcome = workspace.race(
+        "--agent", "claude", "--no-reviewer", "--test", f"{test} && grep -q + calc.py"
+    )
     assert outcome.status == 0, outcome
     assert "uncommitted changes: pkg/" in outcome.out
     assert outcome.get_run()["status"] == "done"

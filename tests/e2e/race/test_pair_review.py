@@ -36,6 +36,7 @@ elif "Review a change" in asked:
     text = {review!r}
 else:
     exec({work!r})
+print(json.dumps(dict(type="assistant", message=dict(content=[dict(type="text", text=text)]))))
 print(json.dumps(dict(type="result", subtype="success", result=text)))
 """
 
@@ -102,13 +103,12 @@ def test_the_default_reviewer_orders_and_doubts_but_decides_nothing(workspace: W
     raced = workspace.race("--agent", "claude", "--agent", upward, "--test", test)
     assert any("--no-reviewer" in event.get("message", "") for event in raced.events)
     assert (raced.result["winner"]["author"], raced.result["passed"]) == ("claude", True)
-    review = raced.result["briefing"]["review"]
+    review = raced.result["winner"]["briefing"]["review"]
     assert (review["decision"], review["risk"]) == ("graded", "high")
     assert not any(entry.get("preferred") for entry in workspace.entries("candidate.compare"))
 
     resume = ("race", "--resume", "--task", raced.result["task"])
     text = workspace.waggle(*resume).out
-    print(text)
     assert "would reject it. It loses a cent." in text
     assert "half(5) is too much." in text
     assert len(workspace.entries("ask.end")) == 3

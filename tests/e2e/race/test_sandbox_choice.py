@@ -34,7 +34,9 @@ def test_container_mode_runs_a_client_unattended_and_checks_its_candidate(
         f"waggle prime > /dev/null || exit 8\ncat > calc.py <<'EOF'\n{FIX}EOF\n"
     )
     client.chmod(0o755)
-    outcome = docker.race("--agent", "claude", "--no-reviewer", "--test", TEST, "--sandbox", "container")
+    outcome = docker.race(
+        "--agent", "claude", "--no-reviewer", "--test", TEST, "--sandbox", "container"
+    )
     assert "Running in container mode" in outcome.out
     assert "without a sandbox" not in outcome.out
     candidate = outcome.get_run()["candidate"]

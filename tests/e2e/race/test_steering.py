@@ -23,7 +23,9 @@ def test_conversation_gets_each_message_and_edit_once_across_a_kill(workspace: W
 
     install_client(workspace)
     first = f"use crimson\n{wait_in_turn('task')}"
-    race = workspace.start("race", first, "--agent", "claude", "--no-reviewer", "--test", TEST, group=True)
+    race = workspace.start(
+        "race", first, "--agent", "claude", "--no-reviewer", "--test", TEST, group=True
+    )
     task = race.wait_for_event("started")["task"]
     await_turn("task")
     workspace.json("remark", task, f"keep the parser\n{wait_in_turn('message')}")

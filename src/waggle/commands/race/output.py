@@ -21,6 +21,7 @@ from waggle.commands.answer_text import (
     format_text,
     format_untrusted_devices,
 )
+from waggle.commands.briefing_lines import format_briefing
 from waggle.commands.results.output import (
     CandidateShape,
     Choice,
@@ -36,7 +37,6 @@ from waggle.commands.verdict_text import (
     format_label,
     format_reason,
 )
-from waggle.ranking.briefings import Briefing
 from waggle.ranking.finding_text import list_choices
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Status
@@ -114,8 +114,6 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """Whether the candidates agree, one is better, or they disagree, with the evidence."""
     answers: TaskAnswers | None = None
     """The texts and the votes on them, if the task asks for an answer."""
-    briefing: Briefing = Briefing()
-    """What the author and the reviewer wrote about the winner."""
 
 
 def format_race(result: RaceResult) -> Iterator[str]:
@@ -181,6 +179,7 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             caveats = candidate.verdict.caveats if candidate.verdict else ()
             yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
             yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
+            yield from (f"     {line}" for line in format_briefing(candidate.briefing, brief=True))
     if len(choice.places) > MAX_RANKS_SHOWN:
         yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
     best_failure = failures.get(shown[0].candidate.id) if shown else None

@@ -116,7 +116,6 @@ def _conclude_race(
         choice=choice,
         answers=choice.answers,
         finding=outcome.finding,
-        briefing=leaderboard.load_briefing(context.space, winner.id if winner else None),
         passed=winner is not None
         and bool(winner.checks.passed)
         and not winner.checks.failed
