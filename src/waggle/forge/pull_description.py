@@ -8,33 +8,27 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_model import BATCH_BRANCH, Offer, OutdatedOffer
 from waggle.forge.round import Round
-from waggle.ranking.finding_text import list_choices
-from waggle.ranking.findings import RankingFinding
 from waggle.space import LocalSpace
-from waggle.utils.markdown import disarm_plain_text, escape_markdown
+from waggle.utils.markdown import disarm_plain_text
 from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.commit_message import format_subject
-from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.landing.pull_request_text import (
-    describe_change,
+    DescribedChange,
+    describe_briefing,
+    describe_changes,
     describe_evidence,
-    format_fact_list,
-    list_candidate_facts,
-    load_findings_by_risk,
+    load_changes_by_risk,
     split_message,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
-Findings = Sequence[tuple[QueuedCandidate, RankingFinding]]
-EVIDENCE_CHARS_MAX = 40_000
-"""The evidence is cut off here, because GitHub refuses a text of more than 65,536 characters."""
 _FEEDBACK_HINT = (
     "An AI agent made this change. To have it revised, request changes in a review, or "
     "write `/waggle` and what you want in a comment."
@@ -82,19 +76,20 @@ def wrap_text(offer: Offer, text: str) -> str:
 
 
 def has_old_evidence(space: LocalSpace, snapshot: Snapshot, body: str) -> bool:
-    """Return whether a verdict, approval or comparison has changed since `body` was written."""
+    """Return whether a verdict, review, approval or comparison changed since `body` was written."""
     state, described = _STATE.search(body), tuple(list_described_candidates(body))
     candidates = [item for item in snapshot.queue.candidates if item.startswith(described)]
     if state is None or len(candidates) != len(described):
         return False
-    findings = load_findings_by_risk(space, snapshot.queue, candidates)
-    return state["evidence"] != _hash_evidence(findings)
+    changes = load_changes_by_risk(space, snapshot.queue, candidates)
+    return state["evidence"] != _hash_evidence(changes)
 
 
-def _hash_evidence(findings: Findings) -> str:
-    return _hash_text(
-        " ".join(sorted(line for pair in findings for line in describe_evidence(*pair)))
-    )
+def _hash_evidence(changes: Sequence[DescribedChange]) -> str:
+    lines: list[str] = []
+    for change in changes:
+        lines += [*describe_briefing(change), *describe_evidence(change.candidate, change.finding)]
+    return _hash_text(" ".join(sorted(lines)))
 
 
 def _hash_text(text: str) -> str:
@@ -109,13 +104,13 @@ def describe_offer(
     snapshot = round_.take_snapshot()
     title = build_title(snapshot, offer)
     offered = [change.candidate for change in offer.changes]
-    findings = load_findings_by_risk(round_.space, snapshot.queue, offered)
+    changes = load_changes_by_risk(round_.space, snapshot.queue, offered)
     parts = (
         _describe_effects(offer, issue_by_task),
-        *_describe_changes(round_.space, snapshot.queue, findings),
+        *describe_changes(round_.space, snapshot.queue, changes),
         _FEEDBACK_HINT,
     )
-    state = f"<!-- waggle:state {_hash_text(title)} {_hash_evidence(findings)} -->"
+    state = f"<!-- waggle:state {_hash_text(title)} {_hash_evidence(changes)} -->"
     marked = (f"<!-- waggle:part {_hash_text(part)} -->\n\n{part}" for part in parts if part)
     text = wrap_text(offer, "\n\n".join([state, *marked]))
     if pull is None:
@@ -165,36 +160,3 @@ def _describe_effects(offer: Offer, issue_by_task: Mapping[str, int]) -> str:
     paragraphs += ["\n".join(f"{verb} #{number}" for number in issues)] if issues else []
     paragraphs += [f"Reverts candidate {shorten_id(item)}." for item in offer.reverted]
     return "\n\n".join(paragraphs)
-
-
-def _describe_changes(space: LocalSpace, queue: QueueState, findings: Findings) -> Iterator[str]:
-    """Yield the agent's text, the evidence and the details of as many changes as fit."""
-    remaining, is_batch = EVIDENCE_CHARS_MAX, len(findings) > 1
-    for index, (candidate, finding) in enumerate(findings):
-        facts = format_fact_list(list_candidate_facts(space, queue, candidate, finding))
-        evidence = [*describe_evidence(candidate, finding), *_explain_draft(candidate, finding)]
-        parts = (
-            "\n\n".join(describe_change(queue, candidate, has_heading=is_batch)),
-            "\n\n".join(["## How it was tested", *evidence]),
-            f"<details><summary>Ids and cost</summary>\n\n{facts}\n\n</details>",
-        )
-        remaining -= sum(map(len, parts))
-        if remaining < 0:
-            omitted = format_count(len(findings) - index, "change")
-            yield f"The description of {omitted} does not fit here. See `waggle status`."
-            return
-        yield from parts
-
-
-def _explain_draft(candidate: QueuedCandidate, finding: RankingFinding) -> Iterator[str]:
-    if candidate.awaits_review:
-        yield (
-            f"This is a draft because it needs review: {escape_markdown(candidate.review)}. "
-            f"If it is right, mark it as ready, or run `waggle approve {shorten_id(candidate.id)}`."
-        )
-    for rival, agent in list_choices(finding).items():
-        if rival != candidate.id:
-            yield (
-                f"To take {escape_markdown(agent)}'s solution instead, "
-                f"run `waggle approve {shorten_id(rival)}`."
-            )

@@ -44,6 +44,9 @@ def _parse_bare_url(state: StateInline, is_silent: bool) -> bool:  # noqa: FBT00
 
 _PARSER = MarkdownIt("commonmark", {"html": False}).enable("table")
 _PARSER.inline.ruler.after("text", "bare_url", _parse_bare_url)
+_TEXT_PARSER = MarkdownIt("zero").enable(["list", "fence", "code", "backticks", "newline"])
+_AUTOLINK = re.compile(r":(?=//)|www(?=\.)|(?<!&)[#!@](?=\w)|\bGH(?=-\d)", re.IGNORECASE)
+"""The start of what makes a host link an address or a reference."""
 
 
 def render_inert_markdown(text: str) -> str:
@@ -53,6 +56,24 @@ def render_inert_markdown(text: str) -> str:
     label, followed by its address.
     """
     return disarm_source("\n\n".join(_render_tokens(_PARSER.parse(remove_invisible(text)))))
+
+
+def quote_as_text(text: str) -> str:
+    """Return `text` as a block quote without any link. Only lists and code are laid out."""
+    tokens = _TEXT_PARSER.parse(remove_invisible(text))
+    for token in tokens:
+        if token.type == "inline":
+            token.type = "rendered"
+            token.content = "".join(map(_render_unlinked, token.children or ())).strip()
+    source = disarm_source("\n\n".join(_render_tokens(tokens)))
+    return "> " + source.replace("\n", "\n> ")
+
+
+def _render_unlinked(token: Token) -> str:
+    if token.type.endswith("break"):
+        return "  \n"
+    source = _render_leaf(token)
+    return source if source.startswith("`") else _AUTOLINK.sub("\\g<0>\u200b", source)
 
 
 def format_code_span(text: str) -> str:
@@ -76,6 +97,8 @@ def _render_tokens(tokens: Iterable[Token]) -> list[str]:
 
 def _render_leaf(token: Token) -> str:
     text = token.content
+    if token.type == "rendered":
+        return text
     if token.type in {"fence", "code_block"}:
         fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])
         language = _PLAIN_LANGUAGE.match(token.info.strip())

@@ -14,7 +14,14 @@ from waggle.clients.output.final_message import find_change_summary
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_description import describe_offer, has_old_evidence
 from waggle.forge.pull_model import BranchChange, Offer, OutdatedOffer
+from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict, VerdictRecord
+from waggle.ranking.votes import Vote
+from waggle.workqueue.landing.pull_request_text import (
+    DESCRIPTION_CHARS_MAX,
+    describe_changes,
+    load_changes_by_risk,
+)
 
 __all__ = ["device", "forge"]
 
@@ -60,6 +67,37 @@ def test_text_follows_the_evidence_but_never_replaces_an_edit(
     closing = replace(revised, body=revised.body.replace("Closes #", "Closes #99\nCloses #"))
     outdated = describe(OutdatedOffer(changes=offer.changes), closing).body
     assert ("Closes #99" in outdated, f"Closes #{issue}" in outdated) == (True, False)
+
+
+def test_agents_words_lead_riskiest_first_within_the_limit(
+    device: Device, forge: MemoryForge
+) -> None:
+    issues = [forge.create_issue(title) for title in ("Plain", "Risky")]
+    device.reconcile_cleanly()
+    plain, risky = (
+        device.publish(issue, {f"{issue}": "a"}, report="reported " * 400, follow_ups=("Later",))
+        for issue in issues
+    )
+    offer = Offer(changes=(BranchChange(device.get_task(issues[1]).id, risky),))
+    _, ungraded = describe_offer(device.open_round(), offer, {})
+    device.append(
+        Vote(candidate=risky, score=100, is_review=True, risk="high", check="Keys", reason="Sound")
+    )
+    snapshot = device.open_round().take_snapshot()
+    assert has_old_evidence(device.space, snapshot, ungraded)
+    first, second = load_changes_by_risk(device.space, snapshot.queue, [plain, risky])
+    first = replace(first, finding=RankingFinding(question="Up?"))
+
+    def describe(others: int) -> str:
+        return "".join(describe_changes(device.space, snapshot.queue, [first, *[second] * others]))
+
+    order = ["Risk: high", "A model (agent) approved", "No person", "> Keys", "> Up?", "> reported"]
+    order += ["> Sound", "> - Later (author)", "How it was tested", "## Plain"]
+    assert sorted(order, key=describe(1).index) == order
+    shortened, cut = describe(15), describe(100)
+    assert shortened.count("reported…") == shortened.count("How it was tested") == 16
+    assert cut.count("· Plain") == 100
+    assert cut.index("The rest does not fit") <= DESCRIPTION_CHARS_MAX
 
 
 def test_agent_is_asked_to_fill_in_the_template(device: Device, forge: MemoryForge) -> None:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from waggle.utils.inert_markdown import render_inert_markdown
+from waggle.utils.inert_markdown import quote_as_text, render_inert_markdown
 
 HOST = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 PIECES = [
@@ -31,6 +31,28 @@ def test_no_text_triggers_anything_or_reaches_what_follows(text: str) -> None:
     assert set(re.findall(r"<([^\s/>]+)", html)) <= TAGS
     prose = re.sub(r"(?s)<code.*?</code>", " ", html)
     assert not re.search(r"(?<![A-Za-z0-9])@ann|\[\[", prose)
+
+
+@given(
+    st.lists(st.sampled_from([*PIECES, "www.x.org", "\n===", "**a**"]), max_size=14).map("".join)
+)
+def test_quoted_text_stays_in_its_quote_and_links_nothing(text: str) -> None:
+    source = quote_as_text(text)
+    assert not re.search(r"(?m)\bfixes\s+#1|<!-- waggle:|^/merge|\[skip ci\]", source)
+    html = HOST.render(f"{source}\n\nEnd").removeprefix("<blockquote>")
+    html, _, after = html.partition("</blockquote>")
+    assert after == "\n<p>End</p>\n"
+    assert set(re.findall(r"<([^\s/>]+)", html)) <= {
+        "p",
+        "br",
+        "ul",
+        "ol",
+        "li",
+        "pre",
+        "code",
+        "hr",
+    }
+    assert not re.search(r"@ann|\[\[|://|www\.|\s#1", re.sub(r"(?s)<code.*?</code>", "c", html))
 
 
 @pytest.mark.parametrize(

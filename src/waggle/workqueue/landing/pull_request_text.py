@@ -1,23 +1,41 @@
-"""The Markdown text for a pull request: what each candidate does, and the evidence for it.
+"""The Markdown text for a pull request: what to check in each change, and then the evidence.
 
-Titles, prompts, test names and reasons are other people's and agents' text, so they are escaped.
+Titles, prompts, test names and reports are other people's and agents' text, so they are escaped.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from textwrap import indent
+
+from msgspec import Struct
 
 from waggle.log.entry import format_writer
 from waggle.ranking import finding_text
+from waggle.ranking.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
+from waggle.ranking.briefings import Briefing
+from waggle.ranking.candidates import REPORT_CHARS_MAX
 from waggle.ranking.findings import RankingFinding, RivalFailure
-from waggle.ranking.verdicts import NAMES_MAX, NO_PROOF_REASON, Verdict, format_verdict_label
+from waggle.ranking.verdicts import (
+    NAMES_MAX,
+    NO_PROOF_REASON,
+    OPENED_BY_TASK,
+    Verdict,
+    format_verdict_label,
+)
 from waggle.space import LocalSpace
 from waggle.state.runs import list_run_usage
 from waggle.state.tasks import find_task
-from waggle.utils.inert_markdown import format_code_span, render_inert_markdown
+from waggle.utils.inert_markdown import format_code_span, quote_as_text, render_inert_markdown
 from waggle.utils.markdown import escape_markdown
-from waggle.utils.text import format_count, format_test_name, format_test_names, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_test_names,
+    shorten_id,
+    shorten_test_name,
+    truncate_at_word,
+)
 from waggle.workqueue.integration.commit_message import clean_message
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling import leaderboard
@@ -25,6 +43,12 @@ from waggle.workqueue.scheduling import leaderboard
 FAILURES_SHOWN = 3
 """A table has at most this many candidates, and this many failing tests of each."""
 NAMES_SHOWN = 10
+TEST_NAME_CHARS_MAX = 160
+DESCRIPTION_CHARS_MAX = 45_000
+"""GitHub refuses more than 65,536 characters, and markers and people's edits need room too."""
+QUOTE_CHARS_STEPS = (REPORT_CHARS_MAX, 1500, 500)
+"""Quotations are shortened to each of these lengths before a change is left out."""
+_CUT_NOTICE = "The rest does not fit here. `waggle next` lists every change."
 CANDIDATES_SHOWN = 10
 _VERDICT_SENTENCES = {
     "unverified": "**No test shows that it works**, because none fails without it",
@@ -35,6 +59,14 @@ _VERDICT_SENTENCES = {
 }
 
 
+class DescribedChange(Struct, frozen=True):
+    """A candidate in a pull request, with what is known about it."""
+
+    candidate: QueuedCandidate
+    finding: RankingFinding
+    briefing: Briefing
+
+
 def build_pull_request_text(
     space: LocalSpace,
     queue: QueueState,
@@ -43,41 +75,159 @@ def build_pull_request_text(
     test_summary: str,
 ) -> str:
     """Return the text for a branch that adds `candidates` and reverts the ones in `reverted`."""
-    paragraphs = [escape_markdown(test_summary)]
+    paragraphs = []
     for candidate in reverted:
         task = queue.tasks.get(queue.candidates[candidate].task)
         title = escape_markdown(task.title if task else "")
         paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
-    for queued, finding in load_findings_by_risk(space, queue, candidates):
-        paragraphs += [
-            *describe_change(queue, queued, has_heading=True),
-            *_quote_prompt(space, queued),
-            *describe_evidence(queued, finding),
-            f"Details:\n\n{format_fact_list(list_candidate_facts(space, queue, queued, finding))}",
-        ]
+    changes = load_changes_by_risk(space, queue, candidates)
+    paragraphs += describe_changes(space, queue, changes, is_printed=True)
+    paragraphs += ["## The whole branch", escape_markdown(test_summary)]
     return "\n\n".join(paragraphs) + "\n"
 
 
-def _quote_prompt(space: LocalSpace, candidate: QueuedCandidate) -> list[str]:
-    lines = (find_task(space.refresh_view(), candidate.task).body.prompt or "").splitlines()
-    return ["\n".join(f"> {escape_markdown(line)}" for line in lines)] if lines else []
-
-
-def load_findings_by_risk(
+def load_changes_by_risk(
     space: LocalSpace, queue: QueueState, candidates: Iterable[str]
-) -> list[tuple[QueuedCandidate, RankingFinding]]:
-    """Return `candidates` with the findings of their tasks, the riskiest first."""
-    pairs = [
-        (item, queue.findings.get(item.task) or leaderboard.load_finding(space, item.task, item.id))
+) -> list[DescribedChange]:
+    """Return `candidates` with their findings and briefings, the riskiest first."""
+    return sort_riskiest_first(
+        DescribedChange(
+            item,
+            queue.findings.get(item.task) or leaderboard.load_finding(space, item.task, item.id),
+            leaderboard.load_briefing(space, item.id),
+        )
         for item in map(queue.candidates.__getitem__, candidates)
-    ]
-    return sorted(pairs, key=lambda pair: pair[1].sort_key)
+    )
+
+
+def describe_changes(
+    space: LocalSpace,
+    queue: QueueState,
+    changes: Sequence[DescribedChange],
+    *,
+    is_printed: bool = False,
+) -> list[str]:
+    """Return the parts of the description of `changes`, as far as they fit.
+
+    A text that `is_printed` for the person to paste has no title or issue, so it quotes the tasks.
+    """
+    is_batch = len(changes) > 1
+    overview = _take_fitting(_list_overview(queue, changes), DESCRIPTION_CHARS_MAX // 2)
+
+    def iter_parts(chars_max: int) -> Iterator[str]:
+        if is_batch:
+            yield "\n\n".join(overview)
+        for change in changes:
+            candidate, finding = change.candidate, change.finding
+            subject, body = split_message(queue, candidate)
+            lead = [f"## {escape_markdown(subject)}"] if is_batch or is_printed else []
+            lead += describe_briefing(change, chars_max)
+            if is_printed:
+                prompt = find_task(space.refresh_view(), candidate.task).body.prompt
+                lead += _quote("The task", prompt, chars_max)
+            else:
+                lead += _explain_draft(candidate, finding)
+            yield "\n\n".join(lead)
+            if message := render_inert_markdown(body):
+                yield f"**The authoring agent's commit message:**\n\n{message}"
+            heading = "### How it was tested" if is_batch or is_printed else "## How it was tested"
+            yield "\n\n".join([heading, *describe_evidence(candidate, finding)])
+            facts = format_fact_list(list_candidate_facts(space, queue, candidate, finding))
+            if is_printed:
+                yield f"Details:\n\n{facts}"
+            else:
+                yield f"<details><summary>Ids and cost</summary>\n\n{facts}\n\n</details>"
+
+    for chars_max in QUOTE_CHARS_STEPS:
+        parts = _take_fitting(iter_parts(chars_max), DESCRIPTION_CHARS_MAX)
+        if _CUT_NOTICE not in parts:
+            break
+    return parts
+
+
+def _take_fitting(parts: Iterable[str], chars_max: int) -> list[str]:
+    """Return the first `parts` that fit into `chars_max`, with a notice if there are more."""
+    taken: list[str] = []
+    for part in parts:
+        chars_max -= len(part)
+        if chars_max < 0:
+            return [*taken, _CUT_NOTICE]
+        taken.append(part)
+    return taken
+
+
+def _list_overview(queue: QueueState, changes: Sequence[DescribedChange]) -> Iterator[str]:
+    yield f"{len(changes)} changes, riskiest first. Grades and quotations are AI agents' own words."
+    for change in changes:
+        subject, _ = split_message(queue, change.candidate)
+        row = f"- {_format_grade(change.briefing)} · {escape_markdown(subject)}"
+        review = change.briefing.review
+        asked = {"Check": review.check if review else "", "Question": change.finding.question}
+        if text := "\n".join(f"{label}: {words}" for label, words in asked.items() if words):
+            row += "\n" + indent(quote_as_text(text), "  ")
+        yield row
+
+
+def _format_grade(briefing: Briefing) -> str:
+    return f"**Risk: {briefing.risk or 'not graded'}**"
+
+
+def describe_briefing(change: DescribedChange, chars_max: int = REPORT_CHARS_MAX) -> Iterator[str]:
+    """Yield the grade and the approvals, and up to `chars_max` of each text that agents wrote."""
+    briefing, review = change.briefing, change.briefing.review
+    grade = _format_grade(briefing) + (", says the reviewing agent" if briefing.risk else "")
+    approvals = escape_markdown(" ".join(_list_approvals(change)))
+    yield " · ".join(filter(None, (grade, format_line_counts(briefing), approvals)))
+    follow_ups = "\n".join(f"- {text} ({who})" for text, who in list_follow_ups(briefing))
+    for label, text in (
+        ("The reviewing agent asks you to check", review.check if review else ""),
+        ("The reviewing agent's open question", change.finding.question),
+        ("The authoring agent's report", briefing.report),
+        ("The reviewing agent's reason", review.reason if review else ""),
+        ("Follow-ups that the agents suggest", follow_ups),
+    ):
+        yield from _quote(label, text, chars_max)
+
+
+def _list_approvals(change: DescribedChange) -> Iterator[str]:
+    verdict, review = change.candidate.verdict, change.briefing.review
+    if review and review.decision != "graded":
+        yield f"A model ({review.reviewer}) {review.decision} it."
+    elif verdict and verdict.approved_by not in {"", OPENED_BY_TASK}:
+        yield f"A model ({verdict.approved_by}) approved it."
+    if change.candidate.approved:
+        yield "The person who runs waggle has approved it."
+    else:
+        yield "No person has approved it in waggle."
+
+
+def _quote(label: str, text: str, chars_max: int = REPORT_CHARS_MAX) -> Iterator[str]:
+    if text.strip():
+        note = " (shortened)" if len(text) > chars_max else ""
+        yield f"**{label}{note}:**\n\n{quote_as_text(truncate_at_word(text, chars_max))}"
+
+
+def _explain_draft(candidate: QueuedCandidate, finding: RankingFinding) -> Iterator[str]:
+    if candidate.awaits_review:
+        yield (
+            f"This is a draft because it needs review: {escape_markdown(candidate.review)}. "
+            f"If it is right, mark it as ready, or run `waggle approve {shorten_id(candidate.id)}`."
+        )
+    for rival, agent in finding_text.list_choices(finding).items():
+        if rival != candidate.id:
+            yield (
+                f"To take {escape_markdown(agent)}'s solution instead, "
+                f"run `waggle approve {shorten_id(rival)}`."
+            )
 
 
 def describe_finding(finding: RankingFinding) -> Iterator[str]:
-    """Yield the reviewer's reason, and a table of the assertions side by side."""
-    if finding.review_reason:
-        yield f"The reviewing agent's reason: {escape_markdown(finding.review_reason)}"
+    """Yield the reviewer's comparison, and a table of the assertions side by side."""
+    yield from _quote("The reviewing agent's comparison", finding.review_reason)
+    yield from _quote(
+        "The defect that the reviewing agent saw in the solution that it did not prefer",
+        finding.defect,
+    )
     if groups := finding_text.group_failures_by_candidate(finding)[:FAILURES_SHOWN]:
         rows = (
             [escape_markdown(f"{first.agent}'s solution") for first, *_ in groups],
@@ -107,15 +257,6 @@ def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
     return "All tests pass."
 
 
-def describe_change(
-    queue: QueueState, candidate: QueuedCandidate, *, has_heading: bool
-) -> Iterator[str]:
-    """Yield the subject of the agent's commit message as a heading, if wanted, and its body."""
-    subject, body = split_message(queue, candidate)
-    yield from [f"## {escape_markdown(subject)}"] if has_heading else ()
-    yield from filter(None, [render_inert_markdown(body)])
-
-
 def split_message(queue: QueueState, candidate: QueuedCandidate) -> tuple[str, str]:
     """Return the subject and the body of the agent's commit message, or else the task's title."""
     subject, _, body = clean_message(candidate.message).partition("\n")
@@ -126,8 +267,6 @@ def describe_evidence(candidate: QueuedCandidate, finding: RankingFinding) -> It
     """Yield what the tests and other agents show about `candidate`, for any reader."""
     verdict = candidate.verdict
     lines = [*_describe_verdict(verdict)] if verdict else ["No test result is recorded for it."]
-    if candidate.approved:
-        lines.append("The person who runs waggle has approved it.")
     if finding.kind != "none":
         lines.append(f"Several agents tried this task. {escape_markdown(finding.line)}.")
     else:
@@ -156,7 +295,7 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
         ("Existing tests whose expectations it changes", verdict.changed_expectations),
         ("Tests that fail with and without it", verdict.already_failing),
         ("Tests that failed once and then passed", verdict.flaky_tests),
-        ("It edits existing test files", verdict.edited_tests),
+        ("It edits existing test files", verdict.rewritten_tests),
         ("It adds dependencies", verdict.added_packages),
         ("It adds files that may be leftovers", verdict.stray_files),
     ):
@@ -167,7 +306,10 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
 
 
 def _format_names(names: Sequence[str]) -> str:
-    spans = [format_code_span(format_test_name(name)) for name in names[:NAMES_SHOWN]]
+    spans = [
+        format_code_span(shorten_test_name(name, TEST_NAME_CHARS_MAX))
+        for name in names[:NAMES_SHOWN]
+    ]
     return ", ".join(spans) + (" and more" if len(names) > NAMES_SHOWN else "")
 
 
