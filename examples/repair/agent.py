@@ -7,7 +7,8 @@ on purpose, in ways that any tool that races agents must handle.
 
 The task is read from ``WAGGLE_PROMPT`` or standard input. If it names files, only those are
 repaired. Progress goes to standard output. If ``WAGGLE_REPORT`` names a file, the agent writes its
-confidence (0 to 100) and a summary there. It writes nothing else outside the current directory.
+confidence (0 to 100), a summary and a report there. It writes nothing else outside the current
+directory.
 """
 
 from __future__ import annotations
@@ -104,13 +105,12 @@ def summarize(result: Result) -> str:
     )
 
 
-def write_report(confidence_percent: int, summary: str) -> None:
+def write_report(confidence_percent: int, summary: str, report: str) -> None:
     """Print the outcome, and write it to the file that ``WAGGLE_REPORT`` names."""
     print_progress(f"confidence {confidence_percent}%: {summary}")
     if path := os.environ.get("WAGGLE_REPORT"):
-        Path(path).write_text(
-            json.dumps({"confidence": confidence_percent, "summary": summary}) + "\n"
-        )
+        fields = {"confidence": confidence_percent, "summary": summary, "report": report}
+        Path(path).write_text(json.dumps(fields) + "\n")
 
 
 def read_prompt() -> str:
@@ -180,7 +180,12 @@ def main(arguments: list[str]) -> int:
     tests = sorted(root.glob("test*/**/test_*.py"))
     if added := write_regression_tests(root, texts, tests):
         print_progress(f"added {added} regression test{'s' * (added != 1)}")
-    write_report(confidence_percent, summary)
+    changed = [path for path, text in read_sources(root, sources).items() if text != texts[path]]
+    report = (
+        f"I changed {', '.join(changed) or 'no source file'}, guided only by the tests. "
+        "I did not look for bugs that they do not show."
+    )
+    write_report(confidence_percent, summary, report)
     return 0
 
 

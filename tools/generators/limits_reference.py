@@ -75,8 +75,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Agents": (
         (
             "`plan` says how many tasks it left out. A longer log keeps its start and end, with\n"
-            "a marker between them. A final message, including a reviewer's, is read from its\n"
-            "end. An answer is never cut when it is stored, but a judge sees only the start and\n"
+            "a marker between them. So do a final message, including a reviewer's, a report and\n"
+            "a follow-up. A report says how many follow-ups were left out, and is cut further if\n"
+            "the candidate would not fit into a log entry.\n\n"
+            "An answer is never cut when it is stored, but a judge sees only the start and\n"
             "end of one that exceeds its share."
         ),
         {
@@ -84,6 +86,12 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Tasks in a plan": "commands.worker.plan:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
             "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
+            "Last lines of plain output in it": "clients.output.final_message:PLAIN_LINES_MAX",
+            "An author's report": "ranking.candidates:REPORT_CHARS_MAX",
+            "Follow-ups of an author or a reviewer": "ranking.candidates:FOLLOW_UPS_MAX",
+            "One follow-up": "ranking.candidates:FOLLOW_UP_CHARS_MAX",
+            "Reports in one prompt": "agents.runs.author_reports:QUOTED_REPORTS_MAX",
+            "Their total length": "agents.runs.author_reports:QUOTED_CHARS_MAX",
             "A client's final message as an answer": (
                 "clients.output.final_message:WHOLE_MESSAGE_CHARS_MAX"
             ),

@@ -28,7 +28,7 @@ from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.mcp.dispatch import Dispatcher, EventListener, ignore_event
 from waggle.mcp.tools import Resource
-from waggle.ranking import candidates, rulings
+from waggle.ranking import briefings, candidates, rulings
 from waggle.space import LocalSpace
 from waggle.space_handle import SpaceHandle
 from waggle.state import agent_questions, facts, forge, remarks, runs, steering, task_lists, tasks
@@ -87,6 +87,7 @@ _FILTERED_MODULES = (
     forge,
     candidates,
     rulings,
+    briefings,
 )
 _FILTER_SQL = "".join(owner.SANDBOX_VIEWS_SQL for owner in _FILTERED_MODULES)
 """Temporary views that hide what other agents wrote since the race began, and all candidates but

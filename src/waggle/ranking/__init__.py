@@ -9,6 +9,7 @@ comparisons    how two candidates relate in their source changes and their tests
 tiebreak       the input on which tied candidates differ most, and its expected value
 projection     the fold that applies all of these entries to the view
 ballot         the data needed to rank one task's candidates
+families       groups the agents that are likely to make the same mistakes
 track_records  the voter groups of a space, and how often each was right
 voter_weights  the weight that a track record earns
 support        the voter groups for and against a change

@@ -15,9 +15,10 @@ from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, comparisons, rulings, tiebreak, votes
 from waggle.ranking.briefings import Briefing, read_briefings
-from waggle.ranking.candidates import ProposedCandidate, get_unverified_writer_family
+from waggle.ranking.candidates import ProposedCandidate
 from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
 from waggle.ranking.comparisons import ComparisonSide
+from waggle.ranking.families import get_unverified_writer_family
 from waggle.ranking.rulings import RulingInForce
 from waggle.ranking.track_records import (
     EMPTY_TRACK_RECORDS,

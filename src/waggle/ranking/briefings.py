@@ -71,6 +71,13 @@ DIGESTS = {
     "author_report": "SELECT * FROM author_report ORDER BY candidate",
     "agent_review": "SELECT * FROM agent_review ORDER BY candidate, replica",
 }
+SANDBOX_VIEWS_SQL = """
+CREATE TEMP VIEW author_report AS SELECT * FROM main.author_report
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+CREATE TEMP VIEW agent_review AS SELECT * FROM main.agent_review
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+"""
+"""An agent in a race sees only the briefings of its own candidates; see broker/permissions.py."""
 _UPSERT_REVIEW = build_upsert_sql("agent_review", "candidate, replica", "body, at")
 
 

@@ -9,7 +9,8 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent, ShortText, TextHash
+from waggle.log.entry import Body, Count, Entry, Id, Oid, Percent, ShortText, TextHash
+from waggle.ranking.families import get_agent_family
 from waggle.ranking.verdicts import Verdict, store_verdict
 from waggle.utils.ids import require_unique_match
 from waggle.utils.sqlite import query_int
@@ -99,27 +100,6 @@ class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 Brought = AttachedCommits  # the released name
-
-
-def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:
-    """Return the family whose errors an agent is likely to share: its model, vendor or own name.
-
-    Families are scoped to a replica, because each replica is responsible for its own names. An
-    agent whose identity no race vouches for gets a separate family, so that it does not share the
-    track record of the model or agent that it claims to be. The kind is a prefix, so that no name
-    can pose as another kind.
-    """
-    if not raced:
-        return get_unverified_writer_family(writer, agent.model or agent.vendor)
-    replica, _, name = writer.partition("/")
-    kind = "model" if agent.model else "vendor" if agent.vendor else "run"
-    return f"{replica}/{kind}:{agent.model or agent.vendor or name}"
-
-
-def get_unverified_writer_family(writer: str, claimed_model: str | None = None) -> str:
-    """Return the family of a writer whose identity no race vouches for."""
-    replica, _, name = writer.partition("/")
-    return f"{replica}/said-kin:{claimed_model}" if claimed_model else f"{replica}/said:{name}"
 
 
 # --- the table -----------------------------------------------------------------------------------

@@ -48,7 +48,7 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
         await asyncio.Event().wait()
 
     project = InProcessWorkspace(tmp_path, monkeypatch, capfd)
-    script = f"{project.mark_script('ran')}open('note.md', 'w').write('x')"
+    script = f"{project.mark_script('ran')}open('note.md', 'w').write('x'); print('Why.')"
     project.json("init")
     project.json("task", "add", "Add a note")
     with monkeypatch.context() as patch:
@@ -60,6 +60,7 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
     project.waggle("work", "--agent", project.write_agent("two", script), "--test", "true")
     assert project.count_marks("ran") == agent_runs
     assert project.git("show", "waggle/next:note.md") == "x"
+    assert project.entries("candidate.publish")[0]["report"] == "Why."
     project.close()
 
 
@@ -77,7 +78,7 @@ def hand_over_finished_work(workspace: Workspace) -> None:
     workspace.git("clone", "-q", str(remote), str(clone))
     workspace.json("init")
     workspace.json("task", "add", "Add a note")
-    script = f"{workspace.mark_script('ran')}open('note.md', 'w').write('x')"
+    script = f"{workspace.mark_script('ran')}open('note.md', 'w').write('x'); print('Why.')"
     test = TEST.replace("tests/calc_exam.py", "wait.py")
     work = ("work", "--agent", workspace.write_agent("one", script), "--test", test)
     worker = workspace.start(*work)
@@ -94,6 +95,7 @@ def hand_over_finished_work(workspace: Workspace) -> None:
     workspace.waggle(*work, cwd=clone)
     assert workspace.count_marks("ran") == 1
     assert workspace.git("-C", str(clone), "show", "waggle/next:note.md") == "x"
+    assert workspace.json("next", cwd=clone)["results"][0]["briefing"]["report"] == "Why."
 
 
 @pytest.mark.parametrize("is_trusted", [False, True])

@@ -56,7 +56,8 @@ def test_candidate_returns_to_its_agent_with_the_conversation(workspace: Workspa
     )
     assert "+total = add" in revision["lines"]
     prompts = json.loads(workspace.content(revision["result"]["commit"], "prompts.json"))
-    assert prompts[0] == "make the test pass"
+    assert prompts[0].startswith("make the test pass\n")
+    assert "`FOLLOW-UP:`" in prompts[0]
     assert "- calc.py:2 `return a + b`: good, but name it right" in prompts[1]
     assert "make the test pass" not in prompts[1], "the conversation already has the task"
     assert 'tester commented at calc.py:2: "good' in workspace.waggle("show").out

@@ -34,10 +34,13 @@ from waggle.commands.context import Context
 from waggle.commands.race.broker_launcher import MAX_CONNECTIONS, BrokerLauncher
 from waggle.log.entry import Agent
 from waggle.mcp.tools import RESOURCES
-from waggle.ranking.candidates import get_agent_family
+from waggle.ranking.candidates import Candidate, get_origin
+from waggle.ranking.families import get_agent_family
+from waggle.ranking.votes import Vote
 from waggle.space import Draft
 from waggle.state.runs import Run, RunPlan, list_runs
 from waggle.state.tasks import TaskAdd
+from waggle.workqueue.scheduling.leaderboard import load_briefing
 
 ANN, BEN = 1, 2
 """The slots of the two runs in the race."""
@@ -357,7 +360,7 @@ def test_other_agents_are_hidden_until_own_candidate_is_published(race: Brokered
     for slot, printed in ((ANN, MARKER), (BEN, "his own")):
         with open(race.context.space.get_run_path(race.task, f"run-{slot}.log"), "w") as log:
             log.write(printed)
-    candidate = race.publish(ANN)
+    candidate = publish_with_briefing(race, ANN)
     saved = race.workspace.git("for-each-ref", "--format=%(objectname)", "refs/waggle-checkpoint,*")
     targets = {
         "show": [[], [race.task], [candidate], [candidate[:8]]],
@@ -394,6 +397,27 @@ def test_other_agents_are_hidden_until_own_candidate_is_published(race: Brokered
         assert (candidate in race.run_over_socket(slot, "choose", "--json").out) is sees
     rows = race.run_over_socket(BEN, "task", "list", "--json").object["tasks"]
     assert {row["candidates"] for row in rows} == {0}
+
+
+def publish_with_briefing(race: BrokeredRace, slot: int) -> str:
+    """Publish a candidate whose report and review contain the marker, and return its id."""
+    space, published = race.context.space, race.publish(slot)
+    commit = get_origin(space.refresh_view(), published).commit
+    body = Candidate(
+        task=race.task, commit=commit, result="1" * 40, report=MARKER, follow_ups=(MARKER,)
+    )
+    candidate = space.append(Draft(body=body), Agent(name=race.runs[slot].name)).id
+    review = Vote(candidate=candidate, score=100, is_review=True, reason=MARKER, check=MARKER)
+    space.append(Draft(body=review), Agent(name="reviewer"))
+    return candidate
+
+
+def test_agents_vote_is_never_a_review(race: BrokeredRace) -> None:
+    candidate = race.publish(ANN)
+    race.publish(BEN)
+    assert race.run_over_socket(BEN, "vote", candidate, "--up", "--is-review").status == 2
+    assert race.run_over_socket(BEN, "vote", candidate, "--up", "--reason=RISK: low").status == 0
+    assert load_briefing(race.context.space, candidate).review is None
 
 
 def _count_allowed_echoes(arguments: list[str]) -> int:

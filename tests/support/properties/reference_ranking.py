@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterable, Sequence
 from hashlib import blake2b
 
 from waggle.log.entry import Entry
-from waggle.ranking.candidates import Candidate, get_agent_family
+from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
 from waggle.ranking.comparisons import Comparison
+from waggle.ranking.families import get_agent_family
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import VerdictRecord

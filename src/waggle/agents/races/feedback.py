@@ -14,6 +14,7 @@ from waggle.agents import command_lines
 from waggle.agents.races import resume
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.runs import author_reports, prompts, task_text
+from waggle.agents.runs.instructions import build_race_instructions
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -106,9 +107,10 @@ def build_prompt_and_earlier_work(
     The earlier work is None for a first attempt, which follows neither comments nor an answer.
     """
     chain = resume.list_questions_leading_to_run(space, run)
+    prompt, first = _build_prompt_and_work_from_review(space, task, chain[0][0] if chain else run)
+    prompt += build_race_instructions(command_lines.resolve_logged_spec(run.command), task)
     if not chain:
-        return _build_prompt_and_work_from_review(space, task, run)
-    prompt, first = _build_prompt_and_work_from_review(space, task, chain[0][0])
+        return prompt, first
     candidate_ids = [first.candidate if first else None, *(asker.candidate for asker, _ in chain)]
     candidate = next(filter(None, reversed(candidate_ids)), None)
     commit = candidates.get_origin(space.refresh_view(), candidate).commit if candidate else None

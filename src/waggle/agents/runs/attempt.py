@@ -370,7 +370,9 @@ class AttemptRunner(AgentRun):
             )
         claims = reports.build_claims(report, self.conversation.tokens, message or None)
         reader = self.conversation.reader
-        if reader.has_events and not reader.final_message.chars:
+        if isinstance(report.report, str):
+            final_text = final_message.strip_terminal_controls(report.report)
+        elif reader.has_events and not reader.final_message.chars:
             final_text = ""  # the client's own notices are not its model's words
         prose, follow_ups = final_message.find_report(final_text)
         return author_reports.add_report(

@@ -7,10 +7,16 @@ from collections.abc import Sequence
 
 from waggle.agents import command_lines
 from waggle.clients.output.answer_text import ANSWER_MARKER
-from waggle.clients.output.final_message import CHANGES_MARKER, COMMIT_MARKER, QUESTION_MARKER
+from waggle.clients.output.final_message import (
+    CHANGES_MARKER,
+    COMMIT_MARKER,
+    FOLLOW_UP_MARKER,
+    QUESTION_MARKER,
+)
 from waggle.sandbox.service_spec import Services
 from waggle.space import LocalSpace
 from waggle.state.forge import read_issue_links
+from waggle.state.tasks import Task
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.view.trust import get_trusted_replicas
 
@@ -20,6 +26,32 @@ _TEMPLATE_PATH = re.compile(
     r"(?i)(\.\w+/|docs/)?(pull_request_template(\.md|\.txt)?"
     r"|(pull_request_template|merge_request_templates)/default\.md)"
 )
+_WHOLE_SUITE_RULE = (
+    "waggle runs the whole suite afterwards, so you can run just the tests you need."
+)
+_AUTHOR_RULES = (
+    "If you fix a fault, look for the same fault elsewhere.",
+    (
+        "Adding a test to an existing file is fine. It is better to add no test than one that"
+        " proves nothing."
+    ),
+    (
+        "Your final message is your report to the maintainer. Begin it with the one sentence that"
+        " they most need, because lists show only its start. Then briefly name the decisions that"
+        " you made and what you left undone."
+    ),
+    (
+        "After the report, you can suggest work outside this task, each suggestion on one line that"
+        f" starts with `{FOLLOW_UP_MARKER}`. The maintainer decides whether it becomes a task."
+    ),
+)
+
+
+def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> str:
+    """Return the text to append to the prompt of `command` in a race for a change, or else ""."""
+    if command.output_format is None or task.body.wants_answer:
+        return ""
+    return _format_rules([_WHOLE_SUITE_RULE if task.body.tests else "", *_AUTHOR_RULES])
 
 
 def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
@@ -33,10 +65,11 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         return ""
     commands = " and ".join(f"`{command}`" for command in tests)
     rules = [
-        f"Run the tests with {commands}." if tests else "",
+        f"Run the tests with {commands}. {_WHOLE_SUITE_RULE}" if tests else "",
         "If you change behavior, add a test that fails without your change.",
         "Edits to existing tests will be reviewed. Make them only if the task requires it.",
         "Before you finish, delete the scratch scripts, backups and logs that you created.",
+        *_AUTHOR_RULES,
         f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
         f" by the commit message for your change. {commit_rules}".strip(),
         (
@@ -49,6 +82,10 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
             " resumed with the answer."
         ),
     ]
+    return _format_rules(rules)
+
+
+def _format_rules(rules: Sequence[str]) -> str:
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
 
 

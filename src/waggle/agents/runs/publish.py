@@ -54,7 +54,7 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
 
 
 class Claims(Struct, frozen=True, kw_only=True):
-    """What an author reports about its candidate."""
+    """What an author reports about its candidate. The fields are those of `Candidate`."""
 
     confidence: int | None = None
     tokens: int | None = None
@@ -103,7 +103,8 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     if base is not None:
         _require_publishable_change(space, base, commit, tree)
     raced, text_hash = origin != "freely", text_hash or _hash_task_prompt(space, task)
-    hashes = candidates.read_text_hashes(space.refresh_view(), task.id)
+    db = space.refresh_view()
+    hashes = candidates.read_text_hashes(db, task.id)
     previous = _find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
     )
@@ -111,9 +112,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     if (
         previous is not None
         and (previous[1], hashes.get(previous[0], text_hash)) == (tree, text_hash)
-        and (
-            worker_report is None or candidates.get_origin(space.refresh_view(), previous[0]).worked
-        )
+        and (worker_report is None or candidates.get_origin(db, previous[0]).worked)
     ):
         return None
     diff = commits.build_contextless_diff(repository, base, commit)
@@ -126,19 +125,14 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
         size=len(diff.encode()),
         lines_added=lines_added,
         lines_removed=lines_removed,
-        tokens=claims.tokens,
-        confidence=claims.confidence,
         supersedes=previous[0] if previous else None,
         flags=tuple(flags),
         denied_hosts=tuple(denied_hosts),
-        summary=claims.summary,
-        message=claims.message,
-        report=claims.report,
-        follow_ups=claims.follow_ups,
         raced=raced,
         blind=origin == "blind",
         person=_read_git_identity(repository),
         text_hash=text_hash,
+        **asdict(claims),
     )
     if worker_report is not None:
         body = replace(body, **asdict(worker_report))

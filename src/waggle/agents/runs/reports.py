@@ -39,6 +39,8 @@ class AgentReport(msgspec.Struct, frozen=True, kw_only=True):
     message: str | None = None
     question: str | None = None
     answer: str | None = None
+    report: object = None
+    """A text that replaces its output as the candidate's report. Other values are ignored."""
 
 
 def read_report(home: str, bytes_max: int = agent_home.FILE_BYTES_MAX) -> AgentReport:

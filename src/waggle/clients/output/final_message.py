@@ -9,7 +9,7 @@ import re
 from collections import deque
 from collections.abc import Iterator, Sequence
 
-from waggle.utils.text import replace_control_chars
+from waggle.utils.text import WORD_CHARS_MAX, replace_control_chars
 
 QUESTION_MARKER = "QUESTION:"
 CHANGES_MARKER = "CHANGED THIS TIME:"
@@ -23,8 +23,6 @@ ASKING_LINES_MAX = 30
 """A question without a marker must be in this many last lines of prose."""
 LINE_CHARS_MAX = 2000
 """Only the end of a longer line is searched for a question without a marker."""
-CUT_WORD_CHARS_MAX = 100
-"""A cut moves to the next space only if that is this near. Some languages have no spaces."""
 CUT_MARK = " [...] "
 
 ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
@@ -135,7 +133,7 @@ def truncate_middle(text: str, chars_max: int) -> str:
     if len(text) <= chars_max:
         return text
     half = (chars_max - len(CUT_MARK)) // 2
-    cut_word = rf"\S{{0,{CUT_WORD_CHARS_MAX}}}"
+    cut_word = rf"\S{{0,{WORD_CHARS_MAX}}}"
     start = re.sub(rf"\s{cut_word}\Z", "", text[:half])
     end = re.sub(rf"\A{cut_word}\s", "", text[-half:])
     return f"{start}{CUT_MARK}{end}"
@@ -150,6 +148,8 @@ def strip_terminal_controls(text: str) -> str:
 def drop_echoed_lines(message: str, prompt: str) -> str:
     """Return `message` without the lines that only repeat a line of `prompt`."""
     echoed = {line.strip() for line in prompt.splitlines() if not _FENCE.match(line)} - {""}
+    if "```" in prompt:  # only the whole prompt shows which code fences are its own
+        message = message.replace(strip_terminal_controls(prompt), "")
     return "\n".join(line for line in message.split("\n") if line.strip() not in echoed).strip()
 
 
@@ -229,7 +229,7 @@ def find_report(message: str) -> tuple[str, tuple[str, ...]]:
                 break
             lines[index] = ""
     report = re.sub(r"\n{3,}", "\n\n", "\n".join(lines)).strip().removesuffix("\n---").rstrip()
-    has_words = re.search(r"\w", report)  # an echoed prompt leaves its code fences
+    has_words = re.search(r"\w", report)  # an echoed part of a prompt leaves its code fences
     return report if has_words else "", follow_ups + split_follow_ups(block)[1]
 
 

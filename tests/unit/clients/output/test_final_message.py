@@ -14,7 +14,9 @@ from waggle.clients.output.final_message import (
     drop_echoed_lines,
     find_commit_message,
     find_marked_question,
+    find_report,
     split_follow_ups,
+    truncate_middle,
 )
 from waggle.clients.output.transcript_parser import TranscriptReader
 
@@ -159,3 +161,26 @@ def test_follow_ups_are_split_from_the_message(marked: str, expected: tuple[str,
 )
 def test_a_quoted_marker_is_no_follow_up(message: str) -> None:
     assert split_follow_ups(message) == (message, ())
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Why.\n\nFOLLOW-UP: More?\n\n---\n\nCOMMIT MESSAGE:\nFix\n\nBody",
+        "Why.\n\nCOMMIT MESSAGE: Fix\n\nFOLLOW-UP: More?\n\nBody\n\nAnything else?",
+        "```\nCOMMIT MESSAGE:\nFix\n\nBody\nFOLLOW-UP: More?\n```\nANSWER: Why.",
+        "QUESTION: none\nWhy.\n**COMMIT MESSAGE:**\n```\nFix\n\nBody\n```\nFOLLOW-UP: More?",
+        "Why.\nCHANGED THIS TIME: x\nCOMMIT MESSAGE: Fix\n\nBody\nQUESTION: A?\nFOLLOW-UP: More?",
+    ],
+)
+def test_each_part_of_a_message_is_stored_once(message: str) -> None:
+    assert find_report(message) == ("Why.", ("More?",))
+    assert find_commit_message(message) == "Fix\n\nBody"
+    assert find_marked_question(message) in {"", "A?"}
+
+
+def test_a_cut_is_visible_and_between_words() -> None:
+    for limit in range(30, 60):
+        cut = truncate_middle(f"first {'middle ' * 50}last", limit)
+        assert len(cut) <= limit
+        assert set(cut.split()) - {"middle"} == {"first", "[...]", "last"}
